@@ -17,11 +17,12 @@ pub type ClientId = u32;
 /// What the driver should do.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// Streams and look-ups.
+    /// Do what gossip needs besides sending packets: use a TCP stream to a member, or look up a host name.
     Membership(membership::Action),
     /// Start the attempt and call `handle_attempt`, also if it cannot be started. The agent aborts it after `timeout`.
     Attempt { id: AttemptId, target: Target, timeout: Duration },
-    /// Close a connection without reporting it. Send TERM to a child's process group and report its exit.
+    /// Abort an attempt. If it is a connection, close it and report nothing. If it is a child process, send TERM to its
+    /// process group and report its exit.
     AttemptAbort { id: AttemptId },
     /// Send KILL to the process group of a child that ignored TERM.
     AttemptKill { id: AttemptId },
@@ -33,7 +34,9 @@ pub enum Action {
     Reply { client: ClientId, line: String, last: bool },
     /// One line for the log: `event=… key=value …` and a sentence.
     Log { level: log::Level, line: String },
-    /// Write the key file, unless it holds something other than `keys` or `known`. Then call `handle_keys_written`.
+    /// Write the gossip `keys` to the file at `path`, and call `handle_keys_written`. `known` are the keys that picored
+    /// last read or wrote there. If the file holds neither `keys` nor `known`, somebody has edited it, so leave it
+    /// alone.
     WriteKeys { id: QueryId, path: Box<str>, keys: KeyRing, known: KeyRing },
     /// Read the configuration and call `handle_reload` with this client.
     Reload { client: ClientId },
@@ -41,27 +44,33 @@ pub enum Action {
     LogLevel { level: log::LevelFilter },
     /// Write the state file and call `handle_persisted`. This action precedes any run that the file records.
     Persist { text: String },
-    /// Start a child with this input, and call `handle_history`.
+    /// Start a child that works on the history of uptime, give it this input, and call `handle_history`.
     History { job: HistoryJob, input: String },
-    /// Start the child that asks the name servers, and call `handle_audit`.
+    /// Start the *audit*, a child that asks the name servers whether they give the published addresses. `questions` is
+    /// its input. Then call `handle_audit`.
     Audit { questions: String },
-    /// Start a child with this input, and call `handle_hand_over`.
+    /// Start a child that tests the hand-over or writes its marks, give it this input, and call `handle_hand_over`.
     HandOver { job: HandOverJob, input: String },
-    /// Start a child, and call `handle_standby_job`.
+    /// Start a child that looks after the data of a primary or standby, and call `handle_standby_job`.
     Standby { job: StandbyJob },
-    /// Restart in place. Only the operator's restart executes the program that is now on disk.
+    /// Make this process execute picored again. If an operator has asked for the restart, execute the program that is
+    /// now on disk. Otherwise execute the running program again.
     Restart { by_operator: bool },
     /// Exit the process.
     Exit { code: u8 },
 }
 
-/// What a child does with the history of uptime. Its input is one line with the changes that are not in the file yet, and
-/// then the text named here.
+/// What a child does with the history of uptime. The history has a *row* for each app on each server, and the servers
+/// find the rows that differ by comparing their hashes.
+///
+/// The first line of the child's input has this node's changes that are not in the file yet. The variant says what
+/// follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HistoryJob {
-    /// Takes a peer's rows, writes the file and the page, and prints the hashes.
+    /// The input goes on with a peer's rows. The child writes the history file and the status page, and prints the
+    /// hashes of the rows.
     Write,
-    /// Takes a peer's hashes, and prints the rows that differ.
+    /// The input goes on with the hashes of a peer's rows. The child prints this node's rows that differ from them.
     Answer,
 }
 
@@ -82,7 +91,8 @@ names! {
         Copy = "run",
         /// Asks DNS which servers it has, and prints a `Published` for each app.
         LookUp = "look-up",
-        /// On the primary: reports through the control socket whether its data is there, and lets old saves expire.
+        /// Runs on the primary. Reports through the control socket whether the site's data is still there, and removes
+        /// the saved versions of the data that have expired.
         Inspect = "inspect",
     }
 }

@@ -23,6 +23,8 @@ impl Agent {
             self.membership.handle_timeout(now);
             self.log_bad_input(now, UNKNOWN_SOURCE);
         }
+        // The checks. Their actions are passed on to the driver, and their failures are counted for the history of
+        // uptime.
         let apps = self.apps.iter_mut().chain(&mut self.removed_apps);
         for own in apps.filter(|own| is_due(own.checks.next_deadline())) {
             own.checks.handle_timeout(now);
@@ -32,6 +34,7 @@ impl Agent {
         self.expire_overrides(now);
         self.needs_pass |= is_due(self.next_pass());
         self.update_self_check(now);
+        // Log the repeated messages that were held back.
         while let Some(event) = self.log_throttle.poll(now) {
             self.log(&event);
         }
@@ -40,8 +43,10 @@ impl Agent {
 
     /// Takes the Unix time at `now`. The driver reports it at the start and periodically.
     pub fn handle_wall_clock(&mut self, now: Instant, unix: Duration) {
+        // `stamp` rounds a time down for the state file's own timestamp, so that it rarely changes.
         let stamp_before = self.wall.unix(now).map(stamp);
         let is_off_by_a_second = self.wall.unix(now).is_some_and(|known| known.abs_diff(unix).as_secs() > 0);
+        // Somebody has set the machine's clock. The history of uptime needs to know when.
         if is_off_by_a_second {
             self.history.clock_set_at = now;
         }
@@ -52,7 +57,8 @@ impl Agent {
         }
     }
 
-    /// Call this after a suspension, because the machine may have been cloned. See `Membership::renew_nonces`.
+    /// Restarts the counter of gossip's encryption nonces at the random value `start`. Call this after the machine was
+    /// suspended. It may have been cloned meanwhile, and two machines must never use the same nonces with one key.
     pub fn renew_nonces(&mut self, start: [u8; 12]) {
         self.membership.renew_nonces(start);
     }
@@ -60,6 +66,7 @@ impl Agent {
 
 /// Gossip: packets, the TCP streams between members, and the look-ups of their host names.
 impl Agent {
+    /// Takes a gossip packet. It is mutable because it is decrypted in place.
     pub fn handle_packet(&mut self, now: Instant, from: SocketAddr, packet: &mut [u8]) {
         self.before_input(now);
         self.membership.handle_packet(now, from, packet);
@@ -67,6 +74,7 @@ impl Agent {
         self.after_frequent_input(now);
     }
 
+    /// Reports that a packet could not be sent.
     pub fn handle_send_error(&mut self, now: Instant, to: SocketAddr, error: SendError) {
         self.before_input(now);
         self.membership.handle_send_error(now, to, error);
@@ -75,6 +83,7 @@ impl Agent {
         self.after_input(now);
     }
 
+    /// Reports an incoming TCP connection. Returns the ID of the new stream, or `None` if it is refused.
     pub fn accept_stream(&mut self, now: Instant, from: SocketAddr) -> Option<StreamId> {
         self.before_input(now);
         let id = self.membership.accept_stream(now, from);
@@ -91,6 +100,7 @@ impl Agent {
         self.after_input(now);
     }
 
+    /// Reports what has happened on a stream, for example that data has arrived.
     pub fn handle_stream(&mut self, now: Instant, id: StreamId, event: StreamEvent<'_>) {
         self.before_input(now);
         let from = self.membership.stream_peer(id).unwrap_or(UNKNOWN_SOURCE); // before it is closed
@@ -99,6 +109,7 @@ impl Agent {
         self.after_frequent_input(now);
     }
 
+    /// Takes the result of looking up a host name. If `addresses` is empty, `error` says why.
     pub fn handle_resolved(&mut self, now: Instant, id: ResolveId, addresses: &[IpAddr], error: &str) {
         self.before_input(now);
         self.membership.handle_resolved(now, id, addresses, error);
@@ -109,6 +120,7 @@ impl Agent {
 
 /// The results of checks, probes, handlers and other children.
 impl Agent {
+    /// Takes the outcome of an *attempt*: one execution of a check or a probe.
     pub fn handle_attempt(&mut self, now: Instant, id: AttemptId, outcome: Outcome) {
         self.before_input(now);
         if let Some(owner) = self.attempts.end(id) {
@@ -121,6 +133,7 @@ impl Agent {
     pub fn handle_listener(&mut self, now: Instant, addr: SocketAddr, exists: bool) {
         self.before_input(now);
         self.note_listener(now, addr, exists);
+        // A check runs early if its socket has appeared or is gone.
         for (position, own) in (0..).zip(&mut self.apps) {
             own.checks.handle_listener(now, addr, exists, EARLY_CHECKS_APART * position);
         }
@@ -130,6 +143,7 @@ impl Agent {
     /// A handler's run ended; `output` is the end of what it printed.
     pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: Exit, output: &[u8]) {
         self.before_input(now);
+        // The run is either that of `picored test-handler`, or a real one.
         match self.operator.test.take_if(|test| test.id == id) {
             Some(test) => self.end_test(now, test, &exit, output),
             None => self.delivery.handle_exit(now, id, exit, output),
@@ -138,7 +152,7 @@ impl Agent {
         self.after_frequent_input(now);
     }
 
-    /// Takes the output of `Action::Audit`, which is empty if the child has failed.
+    /// Takes the output of the child that asks the name servers (`Action::Audit`). It is empty if the child has failed.
     pub fn handle_audit(&mut self, now: Instant, output: &str) {
         self.before_input(now);
         self.delivery.handle_audit(now, output);
@@ -150,6 +164,7 @@ impl Agent {
     pub fn handle_hand_over(&mut self, now: Instant, job: HandOverJob, output: Option<&str>) {
         self.before_input(now);
         self.hand_over.handle_end(now, job, output, &mut self.apps);
+        // The child that tests the hand-over tests the relay for the renewal of certificates too.
         if let (HandOverJob::Prove, Some(output)) = (job, output) {
             self.renewals.handle_test(output);
         }
@@ -172,6 +187,7 @@ impl Agent {
         self.after_input(now);
     }
 
+    /// Forgets a client that has closed its connection, and cancels its pings and joins.
     pub fn handle_client_gone(&mut self, client: ClientId) {
         self.operator.followers.retain(|&follower| follower != client);
         self.operator.awaiting_exit.retain(|&waiting| waiting != client);

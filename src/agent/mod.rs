@@ -70,7 +70,7 @@ pub struct Agent {
     removed_apps: Vec<OwnApp>,
     /// The highest [`OwnApp::number`] that was given out so far.
     last_app_number: usize,
-    /// The checks and probes that the driver is carrying out.
+    /// The executions of checks and probes that the driver is carrying out.
     attempts: Attempts,
 
     // The pass and its results.
@@ -90,7 +90,9 @@ pub struct Agent {
     actions: VecDeque<Action>,
     /// The encoded tags that this node last gave to gossip.
     announced_meta: Vec<u8>,
+    /// When the state file is written, and whether that works.
     state_file: StateFile,
+    /// The history of uptime.
     history: HistoryState,
     /// The schedule of the children that write the marks and test the hand-over.
     hand_over: HandOver,
@@ -104,7 +106,9 @@ pub struct Agent {
     setup_alarm: SetupAlarm,
     /// The alarm that certificates would fail to renew.
     renewals: Renewals,
+    /// The last events, for `picored events`.
     events: RecentEvents,
+    /// Holds back the messages that could flood the log.
     log_throttle: LogThrottle,
 
     // The operator's commands.
@@ -126,6 +130,7 @@ pub(crate) struct Identity {
     cluster: Box<str>,
     /// The address at which the other nodes reach this one.
     advertise: SocketAddr,
+    /// The addresses to publish for this node. If empty, the address of `advertise` is used.
     publish: Vec<IpAddr>,
     /// The operator's own tags.
     tags: Vec<(Box<str>, Box<str>)>,
@@ -135,7 +140,7 @@ pub(crate) struct Identity {
     addresses: OwnAddresses,
     /// A random number in the tag `t.start`, by which the other nodes see that this one has started again.
     start: u16,
-    /// The last release that this server got from `scripts/deploy`, or 0.
+    /// The number of the last release that this server got from `scripts/deploy`, or 0 if it has had none.
     release: u64,
     /// Whether this server may be published. A new one waits until another server has reached its web port.
     admission: Admission,

@@ -19,12 +19,13 @@ use crate::time::Instant;
 const WITNESS_AGE_MAX: Duration = Duration::from_secs(30);
 
 impl Agent {
-    /// Updates `may_act` and `may_withdraw`, and logs changes.
+    /// Applies the four rules, updates `may_act` and `may_withdraw`, and logs changes.
     pub(crate) fn apply_node_rules(&mut self, now: Instant) {
         self.update_self_check(now);
         self.count_votes(now);
 
-        // A seed node has no `join` targets, so it counts as joined before it knows any peer.
+        // `is_joined` says that all entries of `join` were reached. That is also true of a node whose `join` is empty,
+        // so demand a known peer too.
         let joined = self.membership.is_joined() && self.membership.knows_somebody();
         let has_majority = !self.rules.config.quorum || self.rules.votes.has_majority();
         self.rules.settle.update(now, joined, has_majority);
@@ -34,10 +35,11 @@ impl Agent {
         let settled = self.check_settled(now);
         let has_just_settled = self.rules.has_settled && !had_settled;
 
+        // Withdrawing needs no quorum, but the node must have settled and must pass its self-check.
         let local_rules = settled.and_then(|()| self.rules.self_check.check());
-        let withdraws = self.rules.config.on_no_quorum == OnNoQuorum::WithdrawSelf;
+        let wants_to_withdraw = self.rules.config.on_no_quorum == OnNoQuorum::WithdrawSelf;
         self.rules.may_withdraw =
-            local_rules.is_ok() && withdraws && may_withdraw(&quorum, &self.rules.votes);
+            local_rules.is_ok() && wants_to_withdraw && may_withdraw(&quorum, &self.rules.votes);
         self.report_quorum(now, &quorum);
         self.report_witnesses(now);
 
@@ -59,13 +61,15 @@ impl Agent {
         settled
     }
 
-    /// Stores the result. `acts_since` is reset only by a real break: a missing quorum or a failed self-check.
+    /// Stores the result of the rules, and updates `acts_since`, the time since which this node may act. Only a missing
+    /// quorum or a failed self-check resets that time. The other reasons are mere waits.
     fn set_may_act(&mut self, now: Instant, may_act: Result<(), Reason>) {
         self.rules.acts_since = match &may_act {
             Ok(()) => self.rules.acts_since.or(Some(now)),
             Err(reason) if reason.is_no_quorum() || self.rules.self_check.check().is_err() => None,
             Err(_) => self.rules.acts_since,
         };
+        // The node has just lost the right to act. `check_reached` explains why it must wait for a ping.
         if self.rules.may_act.is_ok() && may_act.is_err() {
             self.membership.await_ping();
         }
@@ -82,7 +86,8 @@ impl Agent {
         if self.membership.awaits_ping() { self.rules.may_act.clone() } else { Ok(()) }
     }
 
-    /// Feeds the self-check. Its result can change without any membership event.
+    /// Updates the self-check, and asks for a pass if its result has changed. That can happen without any membership
+    /// event.
     pub(crate) fn update_self_check(&mut self, now: Instant) {
         let evidence = self.membership.evidence(now);
         let has_passed_before = self.rules.self_check.check().is_ok();
@@ -93,8 +98,11 @@ impl Agent {
 
     /// Applies the witness and quorum rules.
     fn check_quorum(&mut self, now: Instant) -> Result<(), Reason> {
+        // In a cluster of two voters: whether the other one still serves its apps, or is silent.
         let partner = self.evidence(now).partner(&self.apps);
         let rules = &mut self.rules;
+        // The quorum rule reads how many witnesses have answered since a given time, how many were not probed yet, and
+        // whether the apps of a missing node answer.
         let untried = rules.probes.witnesses_untried();
         let probes = &rules.probes;
 
@@ -103,7 +111,8 @@ impl Agent {
         let results = ProbeResults { witnesses: &witnesses, untried, tried: &tried, partner };
         let found = rules.quorum.check(now, &rules.config, &rules.votes, &results);
 
-        // The witnesses' results that `status` and the alarm go by.
+        // Count the answering witnesses for `status` and for the alarm about them. If the majority is lost, only the
+        // answers since then count. Otherwise those of the last two regular probes do.
         let shown = match rules.quorum.lost_since() {
             Some(since) => witnesses(since),
             None => probes.witnesses_since(now - 2 * WITNESS_EVERY_IDLE),

@@ -16,14 +16,17 @@ impl Agent {
     pub(super) fn count_votes(&mut self, now: Instant) {
         let me = &self.identity.node;
         let members = voters_of(&self.membership, me);
-        // An entry that was never reached votes as it is written in the configuration.
+        // Each entry of `join` is a voter. It has the name of its member, or, if it was never reached, the text that
+        // stands in the configuration.
         let name_of =
             |entry| self.member_at(&entry).map_or_else(|| target_text(entry.target).into(), Box::from);
         let entries = self.membership.join_entries().map(name_of);
-        // A forgotten node has no vote even after a restart, although `members` still lists it.
+        // The names in the setting `members` are voters too. But a node that the operator has removed with
+        // `picored forget` has no vote, although the setting still lists it.
         let expected = self.rules.expected.iter().filter(|node| !self.membership.is_forgotten(now, node));
         let expected: Vec<Box<str>> = expected.cloned().chain(entries).collect();
-        // While the self-check fails, the failures that this node sees may be its own fault.
+        // While the self-check fails, the failures that this node sees may be its own fault. So restart the wait
+        // after which a failed member loses its vote.
         if self.rules.self_check.check().is_err() {
             self.rules.voters.reset_stability(now);
         }
@@ -31,6 +34,7 @@ impl Agent {
             me,
             members: &members,
             expected: &expected,
+            // Until the handlers have run once, the expected servers keep their votes even if they do not answer.
             first_run_done: !self.delivery.awaits_first_run(now),
             is_published: &|node| self.delivery.jobs().any(|(_, job)| job.record().has_address_of(node)),
         };
@@ -47,33 +51,35 @@ impl Agent {
 /// The combined result of probing all apps of the missing `node`. One answering app is enough, and the node counts as
 /// failed only after all its apps were probed.
 pub(super) fn probe_of_node(apps: &[OwnApp], probes: &EndpointProbes, node: &str) -> Probe {
-    // A node that has moved fails its self-check, so it does not act even if it still serves.
+    // A node has *moved* if it sends from a new address, and its app does not answer at the old one. Such a node fails
+    // its own self-check and changes nothing in DNS. So it can count as failed, even if it serves at the new address.
     if apps.iter().any(|own| probes.has_moved(own.name(), &node.into())) {
         return Probe::Failed;
     }
 
     let keys = apps.iter().map(|own| ProbeKey::node(own.name(), &node.into(), Purpose::Failed));
     let results = keys.filter(|key| probes.is_wanted(key)).map(|key| Probe::of(probes.last(&key)));
-    // The order is `Answered`, `Pending`, `Failed`.
+    // `Answered` sorts before `Pending`, and that before `Failed`, so the minimum is the best result.
     results.min().unwrap_or(Probe::Failed)
 }
 
 /// Describes every member for the count of the votes.
 fn voters_of<'a>(membership: &'a Membership, me: &str) -> Vec<Voter<'a>> {
+    // `heard` is false for a member that is only known from the state file.
     let is_alive = |member: &'_ Member| *member.name == *me || (member.state.is_running() && member.heard);
     // Sort for a binary search: this runs on every change, and hundreds of members may have failed.
     let mut by_address: Vec<&Member> = membership.members().filter(|member| is_alive(member)).collect();
     by_address.sort_by_key(|member| member.addr);
-    // A failed member is replaced if a running one with another name has its gossip address, as after a rename. This finds
-    // that member, and the time since which it has been so.
+    // A failed member is *replaced* if a running member with another name has its gossip address, as after a rename.
+    // This returns the new member's name, and the time since which it replaces the old one.
     let replaced_by = |old: &Member| {
         if old.state != State::Dead {
             return None;
         }
         let at = by_address.partition_point(|member| member.addr < old.addr);
         let new = by_address.get(at).filter(|member| member.addr == old.addr)?;
-        // Count from the new member's last suspicion. A node that only refutes, and never answers at that address, must
-        // not inherit the vote.
+        // `new.since` starts anew with each suspicion of the new member. So a member that keeps being suspected,
+        // because it never answers at that address, does not inherit the vote.
         Some((&new.name, old.since.max(new.since)))
     };
     let voter = |member: &'a Member| Voter {

@@ -12,6 +12,7 @@ use crate::time::Instant;
 /// The ranking's input for the app `own`, apart from its jobs.
 pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnApp) -> Ranking<'a> {
     let Evidence { now, me, membership, rules } = evidence;
+    // What the app's shared job has published, if it has such a job.
     let shared = own.shared_record(delivery);
 
     // A new server counts as unreachable until an observer has reached it.
@@ -30,10 +31,13 @@ pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnA
         may_act: &rules.may_act,
         may_withdraw: rules.may_withdraw,
         has_majority: rules.votes.has_majority(),
+        // Set while `picored sync --force` is in effect for one of the jobs.
         is_forced: delivery.jobs_of(own.name()).any(|(_, job)| job.is_forced(now)),
         published: own.published(delivery),
         shared_set: shared.map(Record::addresses),
+        // The addresses that may be in DNS now.
         incumbents: shared.and_then(Record::possibly_published),
+        // The desired set of the last pass in which this node could act.
         last: own.last_desired.clone(),
         unreachable,
         probed: Box::new(move |instance| evidence.probed(own, instance)),
@@ -45,6 +49,7 @@ pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnA
 pub(super) fn job_input<'a>(now: Instant, config: &'a delivery::Config, job: &delivery::Job) -> Job<'a> {
     Job {
         handler: &config.name,
+        // `place` is the handler's setting `where`.
         scope: match config.place {
             Place::One | Place::OnePerSide => Scope::Shared,
             Place::All => Scope::Local,
@@ -52,6 +57,7 @@ pub(super) fn job_input<'a>(now: Instant, config: &'a delivery::Config, job: &de
         },
         published: job.record().published.clone(),
         possibly_published: job.record().possibly_published(),
+        // These two are set while `picored sync` and `picored sync --force` are in effect.
         is_manual: job.is_manual(now),
         is_forced: job.is_forced(now),
     }

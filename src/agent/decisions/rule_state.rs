@@ -33,8 +33,8 @@ pub struct NodeRules {
     // The results.
     /// Whether the rules allowed this node to act in the last pass, or else the reason why not.
     pub may_act: Result<(), Reason>,
-    /// Since when this node may act without a real break. It is `None` while the node has no quorum or fails its
-    /// self-check, and until it may act again. Merely waiting for a probe or a delay does not reset it.
+    /// Since when this node may act. A missing quorum or a failed self-check resets it to `None`, until the node may
+    /// act again. It is not reset while the node merely waits, for example for the result of a probe.
     pub acts_since: Option<Instant>,
     /// Set if this node has lost the quorum, and may withdraw its own addresses under `on_no_quorum`.
     pub may_withdraw: bool,
@@ -44,13 +44,14 @@ pub struct NodeRules {
     pub votes: Votes,
 
     // The input.
+    /// The settings of the safety rules.
     pub config: Config,
     /// The names in the setting `members`.
     pub expected: Vec<Box<str>>,
     /// When this process has started.
     pub started: Instant,
-    /// The primary of the first published app that has one, for judging a suspect. `None` while a member runs another
-    /// version, which may not know about primaries.
+    /// The name of the primary of the first published app that has one. The deadtime rule reads it when it judges a
+    /// suspect. `None` while a member runs another version of picored, which may not know about primaries.
     pub primary: Option<Rc<str>>,
 
     // The settle rule.
@@ -62,13 +63,15 @@ pub struct NodeRules {
     pub(super) self_check: SelfCheck,
     /// Set if the event loop has stalled since the last self-check.
     pub(super) has_stalled: bool,
-    /// Whether, in the last pass, this node was waiting for a peer's ping. After it has lost the right to act, it needs one
-    /// to regain it.
+    /// Whether, in the last pass, this node was waiting for a peer's ping. A node that has lost the right to act
+    /// regains it only after such a ping, which proves that the peers can reach it.
     pub awaits_ping: bool,
 
     // The quorum and witness rules.
+    /// Which members have a vote.
     pub voters: Voters,
     pub quorum: Quorum,
+    /// How many witnesses answer, for `status` and the alarm.
     pub(super) witnesses: Witnesses,
     /// Whether there was a quorum at the last report.
     pub(super) reported_quorum: Option<bool>,
@@ -78,6 +81,7 @@ pub struct NodeRules {
 }
 
 impl NodeRules {
+    /// `saved` has the voters from the state file.
     pub fn new(config: Config, membership: &membership::Config, saved: Saved, now: Instant) -> Self {
         Self {
             settle: Settle::new(now + config.settle),
@@ -125,7 +129,8 @@ impl NodeRules {
         self.voters.reset_stability(now);
     }
 
-    /// Whether peers were reached since the start, or the `settle` time is over.
+    /// Whether the first wait for the peers is over, because they were reached or the `settle` time has passed. Unlike
+    /// `has_settled`, this does not wait for the first check results.
     pub fn is_past_settle(&self) -> bool {
         !self.settle.is_first()
     }
@@ -150,7 +155,8 @@ impl NodeRules {
         &self.witnesses
     }
 
-    /// A probe for each witness. `key` makes the probe's key from the witness's index.
+    /// A probe for each witness, which repeats at the interval `every` and whose results count from `since`. `key`
+    /// makes the probe's key from the witness's index.
     pub fn witness_probes(
         &self,
         key: fn(usize) -> ProbeKey,
@@ -181,6 +187,8 @@ impl NodeRules {
             may_act: self.may_act.clone(),
             acts_since: self.acts_since,
             is_half: self.votes.is_half(),
+            // If the cluster has split into equal halves, the *later* one is that without the voter whose name sorts
+            // first.
             is_later_half: self.votes.is_half() && self.votes.lowest_name_missing,
             peers_withdraw: self.config.on_no_quorum == OnNoQuorum::WithdrawSelf,
             is_past_settle: self.is_past_settle(),

@@ -32,6 +32,7 @@ impl Inputs<'_> {
             has_jobs: !jobs.is_empty(),
             published: own.published(self.delivery),
             awaits_checks: own.awaits_checks(),
+            // A member whose configuration file lacks this app, although it should have it.
             other_file: self.member_with_other_file(own),
 
             // What a handler needs to make this server refuse visitors.
@@ -44,6 +45,7 @@ impl Inputs<'_> {
             site: ranked.site,
             need: ranked.need,
             overall: ranked.overall,
+            // The decisions of those jobs that differ from `overall`, the decision for the whole app.
             differing: ranked.differing,
             primary: own.memory.primary.clone(),
 
@@ -56,7 +58,7 @@ impl Inputs<'_> {
             has_read_only_standby: own.policy.has_read_only_standby(),
             has_copy_ages: !own.policy.copied().is_empty(),
 
-            // `update_probes` fills these in later in the pass.
+            // The results of probing the apps of failed members. `update_probes` fills these in later in the pass.
             verified: Vec::new(),
             sites: Vec::new(),
         }
@@ -89,15 +91,18 @@ impl Inputs<'_> {
 
         for server in ranked.servers.iter().filter(|server| server.is_good()) {
             let node = &server.node;
+            // `held` lists the addresses that this node's own ranking holds, each with the reason.
             let own_hold = ranked.overall.held.iter().find(|(address, _)| address.node == *node);
             let is_unpublished = published.is_some_and(|set| !server.is_in(set));
 
             if let Some((_, reason)) = own_hold {
+                // `by` returns `None` unless the reason is one for keeping a recovered server out.
                 if let Some(hold) = HeldOut::by(reason) {
                     held_out.push((node.clone(), hold));
                 }
             } else if is_unpublished && ranked.overall.desires(node) {
-                // This node would publish the server, but the runner may know of more outages.
+                // This node would publish the server, but the runner has not. The runner may know of more outages, and
+                // then announces a hold in its tags.
                 let announced = announced.get_or_insert_with(|| HeldOut::announced(self.evidence.membership));
                 if let Some((_, hold)) = announced.iter().find(|(name, _)| **name == **node) {
                     held_out.push((node.clone(), *hold));

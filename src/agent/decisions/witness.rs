@@ -1,4 +1,5 @@
-//! Warns about failing witnesses before the node depends on them.
+//! Warns if too few witnesses answer. The node needs them only when it loses half of the cluster, so the operator
+//! should learn of their failure before that.
 
 use core::fmt;
 use core::time::Duration;
@@ -18,16 +19,19 @@ pub struct Witnesses {
     pub answered: Option<u64>,
     /// The number of witnesses that must answer (`witness_min`).
     needed: usize,
-    /// Set if fewer than `needed` witnesses answer, even if all that were not probed yet did.
+    /// Set if so many witnesses have failed that fewer than `needed` remain. One that was not probed yet counts as
+    /// answering.
     too_few: bool,
     /// When `too_few` last changed.
     since: Instant,
     /// Set from the report of a failure until the report of the recovery.
     was_reported: bool,
-    /// Set if enough witnesses have answered. One that was not probed yet does not count.
+    /// Set if at least `needed` witnesses have really answered. While some were not probed yet, this and `too_few` can
+    /// both be false.
     enough_answer: bool,
 }
 
+/// The start or the end of the alarm that too few witnesses answer.
 #[derive(Clone, Copy, PartialEq)]
 pub enum WitnessChange {
     Failing,
@@ -39,6 +43,7 @@ impl Witnesses {
     pub fn count(&mut self, now: Instant, config: &safety::Config, answered: usize, untried: usize) {
         let all = config.witness.len();
         self.needed = config.witness_min;
+        // The witnesses matter only while the quorum rule is turned on.
         let too_few = config.quorum && answered + untried < self.needed.min(all);
         self.enough_answer = !config.quorum || answered >= self.needed.min(all);
         if too_few != self.too_few {
@@ -48,6 +53,7 @@ impl Witnesses {
         self.answering = if all == 0 { None } else { Some(format!("{answered}/{all}")) };
     }
 
+    /// Restarts the time for which a failure or a recovery must last before it is reported.
     pub fn reset_timer(&mut self, now: Instant) {
         self.since = now;
     }

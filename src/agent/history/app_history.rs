@@ -4,6 +4,8 @@
 //! the state stayed the same. The last one is still *open*. If the local app fails only some checks, a *sample* records the
 //! failed share of a part of its span. For example, a failed check between passing ones goes into a sample. Failed checks
 //! that take the app down do not, because the span of that outage covers them.
+//!
+//! The checks keep a total of *failed time*, to which each failed check adds the time that it stands for.
 
 use core::time::Duration;
 
@@ -13,47 +15,55 @@ use crate::check::App;
 use crate::history::span::State;
 use crate::time::Instant;
 
-/// Consecutive failed checks are not sampled at first, because they may turn out to be an outage. Once they stand for this
-/// much time, they are sampled anyway.
+/// Consecutive failed checks are not sampled at first, because they may turn out to be an outage. Once their failed
+/// time has reached this limit, they are sampled anyway.
 const STREAK_MAX: Duration = Duration::from_secs(180);
 
+/// The part of one app's history that is still going on.
 #[derive(Default)]
 pub struct AppHistory {
     /// The open span of each row, sorted by node.
     pub(super) spans: Vec<OpenSpan>,
+    /// Makes the samples from the local app's failed checks.
     pub(super) sampler: Sampler,
-    /// When a check's socket was last seen, if its closing was the first sign of a failure.
+    /// When the app's listening socket was last seen. It is set only if the closing of that socket was the first sign
+    /// of a failure, and then limits how far the failure is dated back.
     pub(super) listened_until: Option<Instant>,
 }
 
 impl AppHistory {
-    /// Hands the new failed checks of `app` to the sampler, unless they are counted otherwise. `node` is this node.
+    /// Hands the new failed time of `app` to the sampler, unless the span of an outage covers it. `node` is this node,
+    /// and `time` is the current time in Unix seconds.
     pub(super) fn count_failures(&mut self, app: &App, node: &str, time: u32) {
         let uncounted = self.sampler.uncounted(app.failed_time());
         if uncounted.is_zero() {
             return;
         }
 
-        // If failures in a row take the app down, that outage is dated back to the first of them.
+        // The current failures may yet take the app down. That outage would be dated back to the first of them, so they
+        // must not be sampled before that is decided. An app under strain is sampled at once.
         let awaits_verdict =
             app.failing_since().is_some() && !app.findings().is_strained && uncounted < STREAK_MAX;
 
         match find(&self.spans, node).map(|own| own.observation.state) {
-            // `skip` discards the failures, `count` samples them, and the empty arm leaves them for a later call.
+            // An operator has overruled the checks, so their failures are discarded.
             _ if app.is_forced() => self.sampler.skip(app.failed_time()),
+            // Leave the failures for a later call.
             Some(State::Up | State::Recovered) if awaits_verdict => {}
             Some(State::Up | State::Recovered | State::Flaky) => self.sampler.count(time, app.failed_time()),
+            // The span itself records that the app does not serve.
             _ => self.sampler.skip(app.failed_time()),
         }
     }
 
-    /// The line of the open sample, or an empty text. It must come after the line of this node's span.
+    /// The open sample as a line for the history file, or an empty text if there is none. A later line overwrites an
+    /// earlier one, so this line must come after the line of this node's span.
     pub(super) fn sample_line(&self, app: &str, node: &str, time: u32) -> String {
         find(&self.spans, node).and_then(|own| self.sampler.line(app, own, time)).unwrap_or_default()
     }
 
-    /// Closes the open sample, and returns the lines for the journal. It cuts this node's span here too, so that the
-    /// span never overwrites the sample.
+    /// Closes the open sample. Returns two lines for the history file: this node's span up to `time`, and the sample.
+    /// The span then goes on from `time`, so that its next line does not overwrite the sample.
     pub(super) fn close_sample(&mut self, app: &str, node: &str, time: u32) -> String {
         let sample = self.sample_line(app, node, time);
         self.sampler.close(time);

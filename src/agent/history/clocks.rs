@@ -13,7 +13,8 @@ use crate::time::Instant;
 
 impl Agent {
     /// Notes the peer's clock, if it has answered, and chooses the cluster time anew from the peers' clocks and this
-    /// machine's. Each clock is described by its offset from the process time, and by since when it has not been set.
+    /// machine's. A reading of a clock has two parts: its `offset` from this node's process time, and `steady_since`,
+    /// the process time since which nobody has set it. Both are in seconds.
     pub(super) fn choose_clock(&mut self, now: Instant, answer: Option<(Rc<str>, PeerAnswer<'_>)>) {
         let time = i64::from(self.history.process_time(now));
 
@@ -23,13 +24,14 @@ impl Agent {
             self.history.clock.handle_reading(peer, ClockReading { offset, steady_since });
         }
 
+        // This machine's own clock.
         let offset = self.wall.unix_secs(now) as i64 - time;
         let steady_since = self.history.process_time(self.history.clock_set_at).into();
         self.history.clock.vote(ClockReading { offset, steady_since });
     }
 
-    /// Whether writing must wait until more peers have told their time. The wait ends after a few rounds if they keep
-    /// failing to answer.
+    /// Whether the write of the history file must wait until more peers have told their time. Up to [`clock::PEERS`] of
+    /// them are needed. If they keep failing to answer, the wait ends after twice that many rounds.
     pub(super) fn awaits_clock(&self, peer_count: usize) -> bool {
         self.history.clock.peers.len() < peer_count.min(clock::PEERS)
             && self.history.schedule.rounds_begun < 2 * clock::PEERS

@@ -37,25 +37,31 @@ impl Agent {
         let position = self.history.schedule.rounds_begun + usize::from(self.identity.start);
         let request = [REQUEST, &self.history.hashes].concat();
         self.membership.request_records(now, &peers[position % peers.len()], request.as_bytes());
-        self.drain_membership(now); // it may have failed at once
+        // The request may have failed at once. Either way, `history_received` takes the result.
+        self.drain_membership(now);
     }
 
-    /// Takes a peer's name and its answer, and writes the file if there is a reason to.
+    /// Ends a round, and writes the file if there is a reason to. `reply` has the peer's name and its answer. It is
+    /// `None` if the peer has not answered, or if there is no peer.
     pub(crate) fn history_received(&mut self, now: Instant, reply: Option<(Rc<str>, &[u8])>) {
         let reply = reply.and_then(|(peer, bytes)| Some((peer, PeerAnswer::parse(bytes)?)));
         let answer = reply.as_ref().map(|(_, answer)| *answer);
         let members = self.membership.members().len();
         let peer_count = self.history_peers().len();
 
+        // Agree on the time first. While too few peers have told theirs, ask the next one soon and write nothing.
         self.choose_clock(now, reply);
         if self.awaits_clock(peer_count) {
             return self.history.schedule.plan_quick_round(now, members, &mut self.rng);
         }
 
+        // Use the peer's rows only if its cluster time is close to this node's.
         let time = self.history.cluster_time(now);
         let usable = answer.filter(|answer| answer.cluster_time.abs_diff(time) <= clock::SKEW_MAX);
-        self.history.schedule.count_round(usable.is_none() && peer_count > 0);
+        let has_failed = usable.is_none() && peer_count > 0;
+        self.history.schedule.count_round(has_failed);
 
+        // Write if the peer has sent rows, or if a write is due anyway. The end of a write plans the next round.
         let rows = usable.map_or("", |answer| answer.rows);
         if rows.is_empty() && !self.history.schedule.is_write_due(now) {
             self.history.schedule.plan_round(now, members, &mut self.rng);
@@ -90,10 +96,12 @@ impl Agent {
         self.after_frequent_input(now);
     }
 
+    /// Sends the rows that the child has printed to the peer that has asked, after a line about this node's clocks.
     fn send_rows(&mut self, now: Instant, rows: &str) {
         let Some(id) = self.history.answering.take() else { return };
 
         let machine_time = self.wall.unix_secs(now);
+        // For how long nobody has set this machine's clock.
         let steady_secs = now.since(self.history.clock_set_at).as_secs();
         let cluster_time = self.history.cluster_time(now);
         // The format that `PeerAnswer` reads.
@@ -101,6 +109,7 @@ impl Agent {
         self.membership.answer_records(now, id, answer.as_bytes());
     }
 
+    /// The names of the other members that can answer a round.
     fn history_peers(&self) -> Vec<Rc<str>> {
         let peers = self.membership.members().filter(|member| member.name != self.identity.node);
         peers.filter(|peer| serves_history(peer)).map(|peer| peer.name.clone()).collect()

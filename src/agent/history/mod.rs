@@ -38,48 +38,56 @@ use crate::time::{Date, Instant};
 use journal::Journal;
 use schedule::RoundSchedule;
 
-/// The longest time after its boot for which a machine counts as off while picored has not started yet.
+/// After a reboot, a machine counts as off until picored has started, but for at most this long after the boot.
 const BOOT_TIME_MAX: Duration = Duration::from_secs(60);
 
+/// The part of the history's state that is not kept for each app.
 #[derive(Default)]
 pub(crate) struct HistoryState {
     /// The path of the history file. Empty if this agent keeps no history.
     file: Box<str>,
     /// The settings of the status page, which is written together with the file.
     pub page: Option<Page>,
+    /// What went wrong in the last write, for `status`.
     pub problem: Option<String>,
 
-    /// The date when the process started.
+    /// The date when the process started, from which [`HistoryState::process_time`] counts.
     origin: Date,
     /// The difference between this process's time and the time that the servers have agreed on.
     clock: Clock,
     /// When the machine's clock last jumped, or else when the process started.
     pub clock_set_at: Instant,
 
+    /// The spans that have ended and are not in the file yet.
     journal: Journal,
     /// Set if the machine has booted since picored last ran.
     pub has_rebooted: bool,
     /// When the machine was back from a reboot. It is kept until a write has succeeded.
     reboot: Option<Reboot>,
+    /// Whether this node had a majority in the last pass.
     had_majority: bool,
-    /// When this node has probably lost the majority, by [`HistoryState::process_time`]. What it has observed since then is
-    /// less reliable. The time is kept until the witnesses have had their first probe.
+    /// When this node has probably lost the majority, by [`HistoryState::process_time`]. The spans since then are
+    /// recorded as less reliable. It is cleared when the majority is back, or when the witnesses have had their first
+    /// probe.
     alone_since: Option<u32>,
-    /// The sockets of the checks that are listening, and when each was last seen.
+    /// The listening sockets that the checks connect to, and when each was last seen.
     listeners: Vec<(SocketAddr, Instant)>,
-    /// When the next server is due back from its maintenance.
+    /// When the next server that is switched off for maintenance should be back. A pass must run then, to record the
+    /// server as failed if it is not.
     pub next_pass: Option<Instant>,
-    /// The empty name of a site's own row, allocated once.
+    /// The node name in the row of a whole site, which is the empty text. It is kept here so that it is allocated only
+    /// once.
     site_row: Rc<str>,
 
     schedule: RoundSchedule,
     /// The hashes of the rows in the file, which a round sends to a peer.
     hashes: Box<str>,
-    /// The request that a child is answering.
+    /// The stream of the peer whose request a child is answering.
     answering: Option<StreamId>,
 }
 
 impl HistoryState {
+    /// `unix` is the Unix time at `now`.
     pub fn new(page: Option<Page>, now: Instant, unix: Duration) -> Self {
         Self { page, origin: Date::new(now, unix), clock_set_at: now, ..Self::default() }
     }
@@ -109,7 +117,7 @@ impl Agent {
         }
     }
 
-    /// The input of a last `HistoryJob::Write` before the process ends.
+    /// The input for a last `HistoryJob::Write` before the process ends. `None` if there is nothing to write.
     pub fn last_history(&self, now: Instant) -> Option<String> {
         let pending = self.pending_history(now);
         (!pending.spans.is_empty()).then(|| child_input(&pending, ""))
@@ -122,6 +130,7 @@ impl Agent {
         pending
     }
 
+    /// When the next round is due. There are no rounds until the node has settled, which ends its wait after the start.
     pub(crate) fn history_deadline(&self) -> Option<Instant> {
         if self.rules.has_settled { self.history.schedule.due } else { None }
     }
@@ -131,7 +140,8 @@ impl Agent {
         self.history.schedule.handle_change(now, self.membership.members().len(), &mut self.rng);
     }
 
-    /// The part of [`Agent::pending_history`] that the peers may get: all but the open samples.
+    /// The part of [`Agent::pending_history`] that the peers may get. That is all but the open samples, whose share of
+    /// failed requests can still fall.
     fn shared_history(&self, now: Instant) -> Pending {
         let history = &self.history;
         let mut spans = history.journal.text();
@@ -163,7 +173,7 @@ impl Agent {
     }
 }
 
-/// The input of a child, as `HistoryJob` describes it.
+/// The input of a child: `pending` as one line of JSON, and then `text`, which has a peer's rows or hashes.
 fn child_input(pending: &Pending, text: &str) -> String {
     json::text_in(long_buffer(), pending) + "\n" + text
 }

@@ -16,15 +16,18 @@ use crate::safety::ranking::site::SiteState;
 use crate::time::Instant;
 
 impl Agent {
-    /// The spans of the site and its instances, as if they began now.
+    /// The spans of the site and its instances, as if they began now. `own` is this node's state of the app, and `app`
+    /// is the decision about it.
     pub(super) fn observe_app(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> Vec<OpenSpan> {
         let since = self.history.process_time(now);
         let set = self.published_set(&app.name);
-        let count = app.instances.iter().filter(|instance| is_in(set.unwrap_or_default(), instance)).count();
+        let published_count =
+            app.instances.iter().filter(|instance| is_in(set.unwrap_or_default(), instance)).count();
         let mut spans = Vec::with_capacity(app.instances.len() + 1);
 
+        // The site's own row. Its state depends on the published set, so it has none while that set is unknown.
         if set.is_some() {
-            let observation = self.observe_site(app, count);
+            let observation = self.observe_site(app, published_count);
             spans.push(OpenSpan {
                 node: self.history.site_row.clone(),
                 since,
@@ -33,12 +36,14 @@ impl Agent {
             });
         }
 
+        // The row of each instance.
         for instance in &app.instances {
             let server = ServerFacts {
                 instance,
                 status: app.status(instance),
                 probe: app.verified.iter().find(|probe| probe.node == instance.node),
-                published: set.map(|set| if is_in(set, instance) { count as u16 } else { 0 }),
+                // The number of published servers if this one is among them, and otherwise 0.
+                published: set.map(|set| if is_in(set, instance) { published_count as u16 } else { 0 }),
                 previous: find(&own.history.spans, &instance.node),
             };
             if let Some(mut observation) = self.observe_server(now, &server) {
@@ -52,13 +57,17 @@ impl Agent {
         spans
     }
 
-    /// How reliable this node's observations are now. That decides whose count when the servers merge their histories.
-    /// `Majority` is the highest. `Witnessed` means that the node has no majority, but reaches its witnesses and speaks
-    /// about what its own checks show (`is_first_hand`). `Alone` means that it may be cut off.
+    /// How reliable this node's observations are now. When the servers merge their histories, the observation with the
+    /// higher authority wins.
+    ///
+    /// `Majority` is the highest. `Witnessed` means that the node has no majority, but reaches its witnesses. That is
+    /// enough only if the observation `is_first_hand`, that is, comes from this node's own checks. `Alone` is lower
+    /// than both, and means that the node may be cut off.
     pub(super) fn authority(&self, is_first_hand: bool) -> Authority {
         let rules = &self.rules;
         let reaches_witnesses = rules.witnesses().answered >= Some(rules.config.witness_min as u64);
 
+        // `lost_since` is set while this node has no majority.
         match rules.quorum.lost_since() {
             None if rules.may_act.is_ok() && rules.votes.has_unsuspected_majority() => Authority::Majority,
             Some(_) if is_first_hand && reaches_witnesses => Authority::Witnessed,
@@ -71,15 +80,18 @@ impl Agent {
     fn published_set(&self, app: &str) -> Option<&[Address]> {
         let jobs =
             self.delivery.jobs().filter(|(config, job)| *job.app == *app && config.place != Place::SelfOnly);
+        // `is_one` is true for a shared job, so the key of such a job is the smaller one.
         let (_, job) = jobs.min_by_key(|(config, _)| !config.place.is_one())?;
         job.record().published.as_deref()
     }
 
+    /// The observation for the row of the whole site.
     fn observe_site(&self, app: &AppDecision, published_servers: usize) -> Observation {
         let site = app.site;
         let has_no_server = published_servers == 0;
         let state = match site {
             _ if has_no_server => State::Down,
+            // The site works. `stand_in` is the standby that serves in place of the primary, if any.
             SiteState::Well | SiteState::Degraded | SiteState::Unknown => match app.stand_in() {
                 Some(standby) if standby.is_read_only => State::ReadOnly,
                 Some(_) => State::OnStandby,
@@ -90,7 +102,8 @@ impl Agent {
             SiteState::Maintenance => State::Maintenance,
         };
 
-        // A node that still serves overrules one that is cut off and sees every server fail.
+        // In these two states some server still serves, which counts as first-hand. So this observation wins over that
+        // of a node which is cut off and sees every server fail.
         let authority = self.authority(matches!(site, SiteState::Degraded | SiteState::Overloaded));
         // In a site's row, `published` is no count of servers. It is 1 if DNS has no server at all, and otherwise 0.
         Observation { published: Some(has_no_server.into()), ..Observation::new(authority, state) }
@@ -100,9 +113,12 @@ impl Agent {
 /// Whether the web server here passes the app's visitors on to another server.
 fn proxies_visitors(own: &OwnApp, app: &AppDecision, local: &Instance) -> bool {
     let has_taker = app.instances.iter().any(|other| takes_over(other, local));
+    // The hand-over must have passed its test. `lacks_text` means that no server's page has the text that the check
+    // expects.
     own.hand_over.protection.works() && has_taker && !app.lacks_text()
 }
 
+/// Whether the set has an address of the instance's node.
 fn is_in(set: &[Address], instance: &Instance) -> bool {
     set.iter().any(|address| address.node == instance.node)
 }

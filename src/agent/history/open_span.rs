@@ -10,12 +10,13 @@ use crate::history::row::Row;
 use crate::history::span::{Observation, Span};
 use crate::text::printable;
 
-/// The span of one row that has not ended yet. Times are by the process's clock.
+/// The span of one row that has not ended yet. Times are Unix seconds by the process's clock.
 #[derive(Clone)]
 pub(super) struct OpenSpan {
     /// The server's name. Empty in the site's own row.
     pub node: Rc<str>,
-    /// The start of the part that is not in the journal or in the file yet.
+    /// Where the next line for this span begins. The time before that is in the file already, or is waiting to be
+    /// written.
     pub since: u32,
     /// When a suspected or failed server has probably given its last answer.
     pub last_answer_at: Option<u32>,
@@ -23,19 +24,20 @@ pub(super) struct OpenSpan {
 }
 
 impl OpenSpan {
-    /// The span up to `to`, as a line of the history file. If the server is published but not healthy, its address may be
-    /// removed next, and the visitors' loss is then computed from this span and the DNS TTL. Such a span is made at least a
-    /// second long.
+    /// The span up to `to`, as a line of the history file.
     pub(super) fn line(&self, app: &str, to: u32) -> String {
         let observation = self.observation.rounded();
+        // `needs_ttl` is true if the server is published but not healthy. Its address may be removed next, and the lost
+        // visitors are then computed from this span and the DNS TTL. So make such a span at least a second long.
         let from = if observation.needs_ttl() { self.since.min(to.saturating_sub(1)) } else { self.since };
 
         let spans = vec![Span { from, to, observation }];
         Row { app: app.into(), node: printable(&self.node).into(), spans, ..Row::default() }.to_string()
     }
 
-    /// Whether both would be stored alike. A healthy server's count of published servers is stored rounded, so a small
-    /// change of it begins no new span.
+    /// Whether this span goes on from the `earlier` one, because the file would store the same observation for both.
+    /// For a healthy server, the file has the number of published servers rounded. So a small change of that number
+    /// begins no new span.
     pub(super) fn continues(&self, earlier: &Self) -> bool {
         self.observation.rounded() == earlier.observation.rounded()
     }

@@ -14,6 +14,7 @@ pub(super) struct PeerAnswer<'a> {
 }
 
 impl<'a> PeerAnswer<'a> {
+    /// Reads an answer. `None` if it is empty or malformed.
     pub fn parse(bytes: &'a [u8]) -> Option<Self> {
         let (head, rows) = str::from_utf8(bytes).ok()?.split_once('\n')?;
         let mut numbers = head.split(' ').map_while(|number| number.parse().ok());

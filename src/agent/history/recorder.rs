@@ -17,6 +17,7 @@ impl Agent {
             return;
         }
 
+        // Notes when the majority was lost, to which a change of authority is dated back.
         self.note_majority(now);
         self.note_strain(now);
         self.sample_failures(now);
@@ -24,6 +25,8 @@ impl Agent {
             self.record_app(now, index);
         }
 
+        // Plan a pass for the time at which the next server should be back from its maintenance. If it is not, that
+        // pass records it as failed.
         let instances = self.decisions.iter().flat_map(|app| &app.instances);
         let returns = instances.filter_map(|instance| self.due_back_at(now, instance));
         self.history.next_pass = returns.filter(|&at| at > now).min();
@@ -40,11 +43,13 @@ impl Agent {
         let ends_sample =
             find(&history.spans, &self.identity.node).is_none_or(|old| !is_continued(old, &new_spans));
         if ends_sample {
-            // The next result would come too late for this span's sample.
+            // A check's failed time is usually added with its next result, which would come too late for this sample.
+            // So add the time up to now.
             checks.count_outage_until(now);
             history.count_failures(checks, &self.identity.node, time);
         }
 
+        // Make the lines of the spans that have ended, and of the sample.
         let own = &self.apps[index];
         let old_spans = &own.history.spans;
         let mut lines = String::new();
@@ -56,6 +61,7 @@ impl Agent {
             lines += &own.history.sample_line(own.name(), &self.identity.node, time);
         }
 
+        // A span that goes on keeps its start. A change was probably noticed late, so a further line dates it back.
         for new in &mut new_spans {
             let Some(old) = find(old_spans, &new.node) else { continue };
             if new.continues(old) {
@@ -65,6 +71,7 @@ impl Agent {
             }
         }
 
+        // If a span has ended or a row was added, get that into the file and to the peers soon.
         if !lines.is_empty() || new_spans.len() != old_spans.len() {
             self.history.journal.append(&lines);
             self.hurry_history(now);
@@ -90,7 +97,7 @@ impl Agent {
         }
     }
 
-    /// Ends all spans, because this process has not seen the time since `at`.
+    /// Ends all spans at `at`, because the process has stalled or was suspended then, and has observed nothing since.
     pub(crate) fn interrupt_history(&mut self, at: Instant) {
         let mut lines = String::new();
         self.append_open_spans(at, &mut lines);
@@ -102,8 +109,8 @@ impl Agent {
         }
     }
 
-    /// Makes rounds more frequent while a server is under strain. That server makes samples, which the others must
-    /// fetch although they see no change.
+    /// Makes rounds more frequent while a server is under strain. That server keeps making samples. The other servers
+    /// see no change of its state, so they would otherwise fetch those samples only rarely.
     fn note_strain(&mut self, now: Instant) {
         let has_strain =
             self.decisions.iter().flat_map(AppDecision::statuses).any(|server| server.strain.is_some());
@@ -115,6 +122,7 @@ impl Agent {
     }
 }
 
+/// Whether the row of `old` still has the same observation in `new_spans`.
 fn is_continued(old: &OpenSpan, new_spans: &[OpenSpan]) -> bool {
     find(new_spans, &old.node).is_some_and(|new| new.continues(old))
 }

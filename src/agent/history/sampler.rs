@@ -15,10 +15,12 @@ use crate::history::span::{ALL_FAILED, Observation};
 /// The seconds without failures that separate two samples. After a shorter gap, a sample continues the one before it.
 const GAP_MIN: u32 = 120;
 
+/// Makes the samples of one app.
 #[derive(Default)]
 pub(super) struct Sampler {
     /// The part of the app's total failed time that was already counted or skipped.
     counted: Duration,
+    /// The sample to which new failures are added.
     open: Option<OpenSample>,
     /// The end of the last sample or span. The next sample cannot begin before it.
     closed_until: u32,
@@ -26,10 +28,13 @@ pub(super) struct Sampler {
     follows_sample: bool,
 }
 
+/// A sample that has not been closed yet.
 #[derive(Clone, Copy)]
 struct OpenSample {
     from: u32,
+    /// When failed time was last added.
     last_failure: u32,
+    /// The failed time that has fallen into the sample.
     failed: Duration,
 }
 
@@ -47,6 +52,7 @@ impl Sampler {
             return;
         }
 
+        // The new failures began that much failed time ago, but not before the end of the last sample or span.
         let began = time.saturating_sub(whole_secs(failed)).max(self.closed_until);
         let continues = self.follows_sample && began - self.closed_until < GAP_MIN;
         let from = if continues { self.closed_until } else { began };
@@ -61,11 +67,12 @@ impl Sampler {
         self.counted = failed_time;
     }
 
+    /// Whether a sample is open, and began at least `age` before `time`.
     pub(super) fn is_older_than(&self, time: u32, age: Duration) -> bool {
         self.open.is_some_and(|sample| time.saturating_sub(sample.from) >= whole_secs(age))
     }
 
-    /// The open sample as a row's line. `own` is the span in which it lies.
+    /// The open sample as a line of the history file. `own` is this node's span, in which the sample lies.
     pub(super) fn line(&self, app: &str, own: &OpenSpan, time: u32) -> Option<String> {
         let sample = self.open?;
         let to = sample.end(time);
@@ -74,9 +81,11 @@ impl Sampler {
 
         let failed_permille = permille.clamp(1, ALL_FAILED.into()) as u16;
         let observation = Observation { failed_permille, ..own.observation };
+        // The line is that of the span, for the sample's period and with its share of failures.
         Some(OpenSpan { since: sample.from, observation, ..own.clone() }.line(app, to))
     }
 
+    /// Closes the open sample, if any. The caller takes its [`Self::line`] first.
     pub(super) fn close(&mut self, time: u32) {
         if let Some(sample) = self.open.take() {
             self.closed_until = sample.end(time);

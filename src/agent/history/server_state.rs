@@ -29,7 +29,8 @@ pub(super) struct ServerFacts<'a> {
 }
 
 impl ServerFacts<'_> {
-    /// The state to record. While the verdict on a member is open, it stays as it was.
+    /// The state to record. While a member is suspected or its probe is awaited, the previous state stays. `None` if
+    /// there is no state to record.
     fn state(&self) -> Option<State> {
         let ServerStatus { verdict, contact, placement, strain, .. } = self.status;
         let previous = self.previous.map(|span| span.observation);
@@ -43,16 +44,20 @@ impl ServerFacts<'_> {
             Verdict::Unreachable => State::Unreachable,
             Verdict::Unchecked => State::Up,
 
-            // Only the node that runs the handler finds a suspect silent. The others conclude it from the removal of its
-            // address.
+            // A suspect that is silent counts as failed. But only the node that runs the handler tests that. The other
+            // nodes conclude it if the suspect's address was removed although its app is announced as up.
             _ if contact == Contact::Suspected && was_just_removed && self.instance.is_up() => State::Failed,
             _ if contact == Contact::Suspected => previous?.state,
+            // The app has never come up, and its checks fail.
             Verdict::Pending if self.status.fails_to_start => State::Down,
+            // Keep the previous state if a probe is awaited. If the first check is awaited, record nothing.
             Verdict::Pending => self.probe.and(previous)?.state,
 
             Verdict::Well => State::Up,
+            // `Held` means that the server's own checks pass, and it only waits after an absence of its node.
             Verdict::Recovered | Verdict::Flapping if placement == Placement::Held => State::Up,
             Verdict::Recovered | Verdict::Flapping => State::Recovered,
+            // An old copy counts as up unless the safety rules have taken it out of DNS.
             Verdict::OldCopy if placement != Placement::Out => State::Up,
             Verdict::Strained | Verdict::Slow | Verdict::Flaky => State::Flaky,
             Verdict::Failing if strain.is_some() => State::Flaky,
@@ -69,17 +74,21 @@ impl Agent {
     pub(super) fn observe_server(&self, now: Instant, server: &ServerFacts<'_>) -> Option<Observation> {
         let is_own = server.instance.node == self.identity.node;
         let state = match server.state()? {
+            // A server that is not back by the end of its maintenance has failed.
             State::Off if self.due_back_at(now, server.instance).is_some_and(|at| at <= now) => State::Failed,
             state => state,
         };
 
         let mut authority = self.authority(is_own);
         match server.previous.map(|span| span.observation) {
-            // A node that regains the majority has yet to learn which of its peers have really failed.
+            // A node that was cut off has seen its peers as failed. When it regains the majority, it has yet to learn
+            // which of them really have. So an outage that goes on never gains authority.
             Some(previous) if previous.state == State::Failed && state == State::Failed => {
                 authority = authority.min(previous.authority);
             }
-            // The peers have returned, but this node may not act yet. Its observation is no less reliable than before.
+            // `Witnessed` is the authority of a node that has no majority but reaches its witnesses. The peers have
+            // returned since, but this node may not act yet, which would lower its authority. Keep the earlier one,
+            // because the node's view is no less reliable than before.
             Some(previous)
                 if previous.authority == Authority::Witnessed
                     && self.rules.votes.has_unsuspected_majority() =>
@@ -91,24 +100,27 @@ impl Agent {
         Some(Observation { published: server.published, ..Observation::new(authority, state) })
     }
 
-    /// When a server that is off in its own maintenance should be back. It cannot announce the end itself.
+    /// When a server should be back that has stopped answering during a maintenance which was set on that server
+    /// itself. It cannot announce the end of the maintenance while it is off. `None` for any other server.
     pub(super) fn due_back_at(&self, now: Instant, instance: &Instance) -> Option<Instant> {
-        if instance.member != MemberState::Dead
-            || instance.app != AppState::Maint
-            || instance.withdrawn_by.is_some()
-        {
+        // `withdrawn_by` is set if another node has set the maintenance.
+        let has_own_maintenance = instance.app == AppState::Maint && instance.withdrawn_by.is_none();
+        if instance.member != MemberState::Dead || !has_own_maintenance {
             return None;
         }
 
+        // `MaintEnd` has the end of a maintenance, and `Until` the end of a turn, both in Unix seconds.
         let tags = self.membership.member(&instance.node)?.tags();
         match tags.get(Name::MaintEnd).or(tags.get(Name::Until)).and_then(|end| end.parse::<u64>().ok()) {
             Some(end) => Some(now + Duration::from_secs(end.saturating_sub(self.wall.unix_secs(now)))),
+            // The tags name no end, so assume a day from the server's failure.
             None => Some(instance.since + MAINT_ASSUMED),
         }
     }
 
-    /// When a suspected or failed server has probably given its last answer.
+    /// When a suspected or failed server has probably given its last answer, in Unix seconds.
     pub(super) fn last_answer_at(&self, server: &ServerFacts<'_>) -> Option<u32> {
+        // If the app has answered its last probe, take the end of that probe.
         if let Some(Verified { answered: true, last: Some((_, answered_at)), .. }) = server.probe {
             return Some(self.history.process_time(*answered_at));
         }
@@ -116,7 +128,8 @@ impl Agent {
             return None;
         }
 
-        // A suspicion begins one interval after the first unanswered ping, which follows the failure by half of one.
+        // On average, the first unanswered ping is sent half an interval after the failure, and the suspicion begins
+        // one interval after that ping. An estimate from an earlier pass is kept.
         let estimate = server.instance.since - self.membership.probe_interval() * 3 / 2;
         let known = server.previous.and_then(|previous| previous.last_answer_at);
         known.or(Some(self.history.process_time(estimate)))

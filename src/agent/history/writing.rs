@@ -9,6 +9,7 @@ use crate::agent::{Action, Agent, HistoryJob, LogEvent};
 use crate::time::Instant;
 
 impl Agent {
+    /// Starts the child. `peer_rows` is the part of the history that a peer has sent, and may be empty.
     pub(super) fn begin_history_write(&mut self, now: Instant, peer_rows: &str) {
         let pending = self.shared_history(now);
         let input = child_input(&pending, peer_rows);
@@ -22,24 +23,27 @@ impl Agent {
         }
     }
 
-    /// Takes the result of a write. The first line of `output` has the hashes, and further lines describe problems that
-    /// did not stop the write.
+    /// Takes the result of a write, and plans the next exchange with a peer. The first line of `output` has the hashes
+    /// of the file's rows, which that exchange sends. Further lines describe problems that did not stop the write.
     pub(super) fn end_history_write(&mut self, now: Instant, output: Result<&str, String>) {
         let problem = match output {
             Ok(text) => {
                 let (hashes, problem) = text.split_once('\n').unwrap_or((text, ""));
                 self.history.hashes = hashes.into();
+                // The file has recorded the last reboot, if there was one.
                 self.history.reboot = None;
                 self.history.journal.commit();
                 Some(problem.trim_end().to_owned()).filter(|problem| !problem.is_empty())
             }
             Err(why) => {
                 self.history.journal.roll_back();
+                // The disk may be full. A write of the state file shows that, and tells the other nodes.
                 self.state_file.test_disk();
                 Some(format!("cannot write the history of uptime: {why}"))
             }
         };
 
+        // After a problem, write again soon. Log the problem only if it is new.
         if let Some(text) = &problem {
             self.history.schedule.handle_problem(now);
             if problem != self.history.problem {

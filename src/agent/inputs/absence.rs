@@ -13,12 +13,13 @@ impl Agent {
     /// Records that the whole server was away, because it has booted or was suspended.
     pub(crate) fn note_absence(&mut self, now: Instant) {
         for own in &mut self.apps {
+            // An absence also counts as a failure when the app's backup servers are ordered.
             super::failures::note_absence(own);
             own.site_version.handle_absence(now);
         }
     }
 
-    /// Records that this node had to refute a report of its own failure, so it may have been away.
+    /// Records that other nodes had listed this node as failed, and that it had to correct them. It may have been away.
     pub(crate) fn note_refutation(&mut self, now: Instant) {
         for own in &mut self.apps {
             own.site_version.handle_refutation(now);
@@ -26,12 +27,13 @@ impl Agent {
     }
 }
 
-/// Records when this server is cut off from the others, and when it has all their current tags again.
+/// Runs in each pass. Records an absence if this server is cut off from the others. Once it may act again and has the
+/// current tags of all members, records that it is *informed*, so that the comparison of the sites can be trusted.
 pub fn track_absence(Evidence { now, membership, rules, .. }: Evidence<'_>, apps: &mut [OwnApp]) {
     let mut members = membership.members();
     if rules.may_act.as_ref().is_err_and(Reason::is_no_quorum) {
-        // A missing quorum has two harmless causes: a server has never been seen yet, or the other of two servers reboots
-        // in its turn.
+        // A missing quorum does not mean that this server is cut off in two cases: a voter has never been seen yet, or
+        // the other of two servers reboots in its turn.
         let is_cut_off = rules.votes.never_seen.is_none() && !members.any(has_turn);
         if is_cut_off {
             for own in apps {
@@ -39,12 +41,14 @@ pub fn track_absence(Evidence { now, membership, rules, .. }: Evidence<'_>, apps
             }
         }
     } else if rules.may_act.is_ok() && members.all(has_current_tags) {
+        // Skip the apps whose version of the site has not been read yet.
         for own in apps.iter_mut().filter(|own| own.checks.version() != Reading::Pending) {
             own.site_version.handle_informed();
         }
     }
 }
 
+/// Whether the member announces a turn. The tag `Until` has the time at which that turn ends.
 pub(super) fn has_turn(member: &Member) -> bool {
     member.tags().has(Name::Until)
 }

@@ -1,9 +1,10 @@
 //! The admission rule: a new server stays out of DNS until another server has reached its web port. Otherwise a firewall
 //! that still blocks the port would cost visitors.
 //!
-//! If the set-up could not test the port itself, it sets `is_newcomer` in the state file. The server then announces the tag
-//! `t.new`, and counts as unreachable. Once an observer reports that its probe was answered, the server clears the flag for
-//! good. So it does if none of its apps is observed (the setting `outside`), because no such report would ever come.
+//! If the set-up could not test the port itself, it sets `is_newcomer` in the state file. The server then announces the
+//! tag `t.new`, and counts as unreachable. Once an observer reports that its probe was answered, the server clears the
+//! flag for good. It also clears the flag if the setting `outside` turns the observers off for all its apps, because no
+//! such report would ever come.
 
 use std::rc::Rc;
 
@@ -13,15 +14,19 @@ use crate::safety::outside;
 use crate::safety::ranking::Verdict;
 use crate::tags::Name;
 
+/// How far this server's admission has come.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Admission {
+    /// The server stays out of DNS until an observer reaches it.
     Awaited,
     /// The server is not admitted yet, but may be published because all other servers are dead.
     Needed,
+    /// The server is admitted, or has never needed an admission.
     Granted,
 }
 
 impl Agent {
+    /// Updates this server's admission from the observers' tags.
     pub(crate) fn review_admission(&mut self) {
         if self.identity.admission == Admission::Granted {
             return;
@@ -41,7 +46,8 @@ impl Agent {
         let instances = self.decisions.iter().flat_map(|app| &app.instances);
         let mut others = instances.filter(|other| other.node != *me).peekable();
 
-        self.identity.admission = if observed.peek().is_none() || observed.any(is_reached) {
+        let has_no_observed_app = observed.peek().is_none();
+        self.identity.admission = if has_no_observed_app || observed.any(is_reached) {
             Admission::Granted
         } else if others.peek().is_some() && others.all(|other| other.verdict() == Verdict::Dead) {
             Admission::Needed

@@ -15,7 +15,9 @@ impl Agent {
     /// Compares the app tags of `node` with the last known states, and reports the changes.
     pub(crate) fn compare_app_tags(&mut self, now: Instant, node: &str) {
         let Some(member) = self.membership.member(node) else { return };
+        // A node has settled once its wait after the start is over. What it learns before that is not news.
         let settled = self.rules.has_settled;
+        // Collect the changes first, because logging them needs the whole agent.
         let mut changes = Vec::new();
         for (app, value) in member.tags().each(Name::App) {
             let Some((state, forced)) = view::parse_state(value) else { continue };
@@ -24,12 +26,15 @@ impl Agent {
                 changes.push((change, app_occurrence(member, app, state), forced));
             }
         }
+        // Forget the apps that the member no longer has.
         self.transitions.keep(node, |app| member.tags().has(Name::App(app)));
         for (change, occurrence, forced) in changes {
             // A check's output does not explain a state that an operator set.
             let is_by_operator = forced || occurrence.state == AppState::Maint;
             let why = if is_by_operator { None } else { self.own_summary(now, &occurrence) };
             self.emit(event_text::of_app(now, &occurrence, forced, change, why.as_deref()));
+            // A new instance has come up for the first time. That ends no outage, so the event handlers are told
+            // separately.
             if change == TagChange::FirstUp {
                 self.delivery.handle_news(occurrence);
             }
@@ -47,6 +52,7 @@ impl Agent {
     }
 }
 
+/// The event that `app` on `member` has reached `state`.
 fn app_occurrence(member: &Member, app: &str, state: AppState) -> Occurrence {
     let kind = match state {
         AppState::Up => EventKind::AppUp,

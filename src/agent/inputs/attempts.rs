@@ -1,4 +1,5 @@
-//! Maps each running attempt to the check or endpoint probe that started it.
+//! Maps each running attempt to the check or probe that started it. An *attempt* is one execution of a check of a local
+//! app, or one request of a probe, which tests a witness or another server's app.
 
 use crate::agent::AttemptId;
 use crate::safety::verify::ProbeId;
@@ -24,10 +25,12 @@ struct RunningAttempt {
 #[derive(Default)]
 pub struct Attempts {
     entries: Vec<RunningAttempt>,
+    /// The ID that was given out last.
     last: AttemptId,
 }
 
 impl Attempts {
+    /// Registers a new attempt and returns its ID. `is_child` says whether it runs as a child process.
     pub fn start(&mut self, owner: Owner, is_child: bool) -> AttemptId {
         self.last = self.last.wrapping_add(1);
         self.entries.push(RunningAttempt { id: self.last, owner, is_child });
@@ -47,6 +50,7 @@ impl Attempts {
         Some(id)
     }
 
+    /// The running attempt of `owner`, if any.
     pub fn find(&self, owner: Owner) -> Option<AttemptId> {
         self.entries.iter().find(|entry| entry.owner == owner).map(|entry| entry.id)
     }

@@ -26,8 +26,9 @@ impl Agent {
 
         for index in 0..self.apps.len() {
             let own = &self.apps[index];
-            // An app uses the rule if any server announces a release, if it has a `version`, or if the rule has state to
-            // save for it.
+            // An app uses the rule if any server announces a release, if the app has a `version`, or if the rule still
+            // has state from an earlier time. The argument of `saved` changes only the wording, so it does not matter
+            // here.
             let is_in_use = has_releases
                 || own.checks.version() != Reading::Unused
                 || own.site_version.saved(false).is_some();
@@ -39,6 +40,7 @@ impl Agent {
         }
     }
 
+    /// Applies the rule to the app at `index`.
     fn review_copy(&mut self, now: Instant, index: usize) {
         let me = &self.identity.node;
         let own = &mut self.apps[index];
@@ -49,8 +51,11 @@ impl Agent {
 
         let peers = peers(&self.membership, me, own.name());
         let has_saved_state = own.site_version.is_numbered() || self.identity.release > 0;
+        // True while a turn's command may have changed the site here, and has not succeeded yet.
         let is_in_release = self.operator.overrides.list().any(|entry| entry.is_unproven(own.name()));
+        // Take this server's content from the last reading of the app's `version`.
         match own.checks.version() {
+            // Nothing can be judged before the first reading, so stop the timer of the alarm.
             Reading::Pending => return own.site_version.pause(),
             Reading::Unused => own.site_version.content = None,
             Reading::Unreadable => {}
@@ -65,6 +70,7 @@ impl Agent {
             self.identity.release = copies::newest(&peers).release;
         }
 
+        // An app whose checks say down may still stay in, as during an overload. It has then not failed.
         let has_failed = own.checks.state() == AppState::Down && !own.can_serve();
         let facts = CopyFacts {
             release: self.identity.release,
@@ -72,6 +78,7 @@ impl Agent {
             has_all_tags: self.membership.members().all(has_current_tags),
             is_unreadable: own.checks.version() == Reading::Unreadable,
             has_failed,
+            // Set if a runner announces that the hold keeps this server out of DNS.
             is_held_out: HeldOut::announced(&self.membership).iter().any(|(node, _)| **node == **me),
             is_turn_taken: self
                 .membership
@@ -106,12 +113,14 @@ impl Agent {
         Ok("this server's copy now counts as current".into())
     }
 
+    /// The highest release that any member announces, or 0 if none does.
     fn newest_release(&self) -> u64 {
         self.membership.members().map(copies::release_of).max().unwrap_or(0)
     }
 }
 
-/// Raises or ends the alarm about this server's version of the site. Returns an event for the log if the alarm has changed.
+/// Raises or ends the alarm about this server's version of the site. Returns an event for the log if the alarm has
+/// changed. It does nothing for an app that does not use the rule, which has no `copy_advice`.
 pub fn report(now: Instant, me: &str, own: &mut OwnApp, delivery: &mut Delivery) -> Option<Event> {
     let advice = own.copy_advice?;
     let (kind, text) = match own.copy_state().alarm() {

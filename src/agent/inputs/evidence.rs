@@ -30,6 +30,8 @@ impl<'a> Evidence<'a> {
     /// The results of the pings and probes of one instance, which earlier passes have asked for.
     pub fn probed(&self, own: &OwnApp, instance: &Instance) -> Probed {
         let probes = &self.rules.probes;
+        // The verify rule probes an instance only if its node has failed or cannot start its checks, and the app was
+        // neither down nor in maintenance.
         let key = if instance.may_still_serve() {
             Some(ProbeKey::node(own.name(), &instance.node, Purpose::Failed))
         } else {
@@ -40,9 +42,11 @@ impl<'a> Evidence<'a> {
 
         Probed {
             result,
+            // `Probed` explains the fields.
             lacks_text: key.as_ref().is_some_and(|key| probes.lacked_text(key)),
             shares_error: key.as_ref().is_some_and(|key| probes.shared_error(key)),
             is_only_open: key.is_some_and(|key| probes.was_only_open(&key)),
+            // A success counts for as long as one of the app's checks would still take the app for merely busy.
             has_recent_success: answered_at
                 .is_some_and(|at| own.checks.checks().any(|check| self.now < at + check.silence_max())),
             is_silent: self.is_silent(own, instance),
@@ -50,8 +54,9 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// What the deadtime rule knows about the only other voter. It serves if any of its apps that can be probed does,
-    /// and is silent if all of them are.
+    /// What the deadtime rule knows about the partner. Only the apps with the setting `verify` can be probed. The
+    /// partner `Serves` if any of them answers, and is `Silent` if all of them are silent. Otherwise the result is
+    /// `None`.
     pub fn partner(&self, apps: &[OwnApp]) -> Option<Partner> {
         let watch = self.partner_watch()?;
         let mut has_instance = false;
@@ -59,8 +64,10 @@ impl<'a> Evidence<'a> {
 
         for own in apps.iter().filter(|own| own.policy.verify.is_some()) {
             let instances = Instance::all(own.name(), self.membership.members());
+            // Skip an instance that another node has put into maintenance.
             let found = instances.iter().find(|it| it.node == watch.node && it.withdrawn_by.is_none());
             let Some(instance) = found else { continue };
+            // The partner sends from a new address, so its silence at the old one says nothing.
             if self.rules.probes.has_moved(own.name(), &watch.node) {
                 return None;
             }
@@ -76,7 +83,7 @@ impl<'a> Evidence<'a> {
     /// The verify rule's result for an instance.
     fn probe_result(&self, own: &OwnApp, instance: &Instance) -> Probe {
         let result = Probe::of(self.last_probe(own.name(), instance));
-        // The deadtime rule's probes are more frequent.
+        // The deadtime rule's probes are more frequent, so their newer results correct this one.
         let watch = self.watch_of(instance);
         watch.map_or(result, |watch| self.deadtime().correct(result, self.endpoint(own, watch)))
     }
@@ -86,12 +93,15 @@ impl<'a> Evidence<'a> {
             .is_some_and(|watch| self.deadtime().is_silent(watch, self.endpoint(own, watch)))
     }
 
+    /// Whether the deadtime rule judges this instance.
     pub fn deadtime_applies(&self, instance: &Instance) -> bool {
         self.deadtime().applies(instance, self.membership.watch_of(&instance.node).is_some())
     }
 
+    /// The deadtime rule, with its input.
     pub fn deadtime(&self) -> Deadtime<'a> {
         let rules = self.rules;
+        // When enough witnesses have confirmed that this node's network works, for judging the partner.
         let witnessed_at = rules.probes.pair_witnessed_at(rules.config.witness_min);
         let (me, config) = (self.me, &rules.config);
         Deadtime {
@@ -105,26 +115,31 @@ impl<'a> Evidence<'a> {
         }
     }
 
+    /// The watch of the instance's node, if it has one and the deadtime rule judges the instance.
     pub fn watch_of(&self, instance: &Instance) -> Option<&'a Watch> {
         let watch = self.membership.watch_of(&instance.node)?;
         if self.deadtime_applies(instance) { Some(watch) } else { None }
     }
 
+    /// The watch of the partner, while it has answered none of the extra pings.
     pub fn partner_watch(&self) -> Option<&'a Watch> {
         self.membership.watches().find(|watch| !watch.answered && self.deadtime().is_partner(&watch.node))
     }
 
-    /// Combines the overlapping probes of one app of a suspect, and those of the rules verify and outside.
+    /// What all probes of one app of a suspect have found together. The deadtime rule makes [`PROBES`] overlapping
+    /// probes. The probe of the verify rule (`Failed`) and this node's probe as an observer (`Observed`) count too.
     pub fn endpoint(&self, own: &OwnApp, watch: &Watch) -> Endpoint {
-        let (probes, mut answered_at, mut failed) = (&self.rules.probes, None, None);
+        let probes = &self.rules.probes;
+        let mut answered_at = None;
+        let mut failed_at = None;
         for purpose in (0..PROBES).map(Purpose::Suspect).chain([Purpose::Failed, Purpose::Observed]) {
             let key = ProbeKey::node(own.name(), &watch.node, purpose);
             answered_at = answered_at.max(probes.answered_at(&key));
-            failed = failed.max(probes.last(&key).filter(|last| !last.answered).map(|last| last.began));
+            failed_at = failed_at.max(probes.last(&key).filter(|last| !last.answered).map(|last| last.began));
         }
-        // It has failed if a failed probe began no earlier than both the last answer and the start of the watch. `None` is
-        // less than any time.
-        Endpoint { answered_at, has_failed: failed >= answered_at.max(Some(watch.since)) }
+        // The endpoint has failed if the last failed probe began no earlier than the last answer, and no earlier than
+        // the watch. `None` is less than any time.
+        Endpoint { answered_at, has_failed: failed_at >= answered_at.max(Some(watch.since)) }
     }
 
     /// Returns the last probe that began after the node failed.

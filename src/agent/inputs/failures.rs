@@ -1,8 +1,9 @@
 //! What counts as a failure of this server when backups are ordered (`safety/ranking/steadiness.rs`).
 //!
-//! If an app limits the number of published servers, the others are *backups*, and the one that has gone longest without a
-//! failure is preferred. The servers' dates may differ, so failures are numbered instead. A failing server announces the
-//! highest possible number. When it is up again, it takes a number above those of the other servers that have recovered.
+//! If an app limits the number of published servers, the others are *backups*, and the one that has gone longest
+//! without a failure is preferred. The servers' clocks may differ, so failures get numbers instead of times, and the
+//! lowest number is preferred. A failing server announces the highest possible number. When it is up again, it takes a
+//! number above those of the other servers that have recovered.
 
 use super::evidence::Evidence;
 use crate::agent::OwnApp;
@@ -24,18 +25,23 @@ pub fn update_last_failure(
     own: &mut OwnApp,
     app: &AppDecision,
 ) -> bool {
-    // A node that has never had a quorum is only waiting for the others to start.
+    // A node without a quorum counts as cut off. But if it has never seen one of the voters, it is only waiting for
+    // that server to start.
     if rules.may_act.as_ref().is_err_and(Reason::is_no_quorum) && rules.votes.never_seen.is_none() {
         note_absence(own);
     }
 
     let Some(instance) = app.instance(me) else { return false };
     let before = own.last_failure;
+    // `effective` is the announced state, or maintenance if another node has set that for this server.
     match instance.effective() {
+        // An app without backups needs no number.
         _ if own.policy.backup.is_none() => own.last_failure.0 = None,
         AppState::Down if !instance.forced => own.last_failure.handle_failure(),
         // The checks pass, but other nodes find the instance silent or unreachable.
         AppState::Up if instance.fault.is_some() => own.last_failure.handle_failure(),
+        // The new number depends on the other servers' numbers, so take it only while this node is in contact with
+        // them.
         AppState::Up if rules.may_act.is_ok() => own.last_failure.handle_up(&app.instances),
         _ => {}
     }

@@ -13,18 +13,21 @@ pub struct Lateness {
     pub deadline: Cell<Option<Instant>>,
     /// The greatest lateness since the start.
     pub max: Duration,
-    /// The maxima of the current and the previous minute.
+    /// The greatest lateness in `minute`, and that in the minute before it.
     max_by_minute: [Duration; 2],
+    /// The minute in which the loop was last late, counted from the start of the process.
     minute: u64,
     /// How often the lateness exceeded [`LATE`].
     pub count: u64,
+    /// When `count` was last raised.
     counted_at: Option<Instant>,
     /// The time of the last input.
     pub last_input: Instant,
 }
 
 impl Lateness {
-    /// Records an input. Returns the lateness if it exceeds [`LATE`], but only once for inputs at the same instant.
+    /// Records an input that arrives at `now`, when the loop should have woken by `deadline`. Returns the lateness if
+    /// it exceeds [`LATE`]. Of several inputs at the same instant, only the first returns it.
     pub fn note(&mut self, now: Instant, deadline: Option<Instant>) -> Option<Duration> {
         // The last input may have moved a deadline into the past. The time before that input does not count.
         let last = core::mem::replace(&mut self.last_input, now);
@@ -60,6 +63,7 @@ impl Lateness {
     }
 }
 
+/// The whole minutes since the start of the process.
 fn minute(now: Instant) -> u64 {
     now.as_micros() / 60_000_000
 }

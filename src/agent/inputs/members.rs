@@ -1,5 +1,8 @@
 //! Takes the events of the membership, such as a member that has joined or failed. Each is logged, and passed on to the
 //! parts of the agent that depend on it. `app_tags.rs` looks for the apps whose state has changed.
+//!
+//! Two terms recur. A *sync* is an exchange of the whole member list with one peer. A node has *settled* once its wait
+//! after the start is over.
 
 use crate::agent::Agent;
 use crate::agent::logging::event_text;
@@ -14,10 +17,13 @@ impl Agent {
         while let Some(event) = self.membership.poll_event() {
             self.state_file.note_change();
             self.needs_pass |= event_text::affects_decisions(&event);
+            // Tell the handlers that take Serf's events.
             if let Some((kind, node)) = serf_event(&event) {
                 self.delivery.handle_member(now, kind, node, self.membership.member(node));
             }
             self.log_member_event(now, &event);
+            // After a sync, this node has the peer's current tags. Delivery and the wait after the start both need to
+            // know.
             if let Gossip::Synced { error: None, addr, .. } = &event {
                 self.delivery.handle_sync(*addr);
                 self.rules.settle.synced();
@@ -26,14 +32,16 @@ impl Agent {
         }
     }
 
+    /// Logs the event. Errors that can repeat are logged only now and then.
     fn log_member_event(&mut self, now: Instant, event: &Gossip) {
         let is_sync = matches!(event, Gossip::Synced { error: None, .. });
         match event_text::of_membership(now, event) {
-            // A node that claims the turn exchanges its member list with every other server. That is not worth logging.
+            // A node that asks for the turn syncs with every other server. That is not worth logging.
             _ if is_sync && self.operator.overrides.claim.is_some() => {}
             event_text::LogAs::Event(event) => self.emit(event),
             event_text::LogAs::Throttled(kind, text) => {
-                let event = self.log_throttle.hit(now, kind, 1, || text.clone());
+                let count = 1;
+                let event = self.log_throttle.hit(now, kind, count, || text.clone());
                 self.log_throttled(event);
             }
             event_text::LogAs::FailedTarget { kind, name, error, text } => {
@@ -44,6 +52,7 @@ impl Agent {
         }
     }
 
+    /// Passes the event on to the part of the agent that depends on it.
     fn handle_member_event(&mut self, now: Instant, event: Gossip) {
         match event {
             // Changes of the member list.
@@ -53,13 +62,16 @@ impl Agent {
             }
             Gossip::Suspected { node, .. } => self.handle_suspected(now, &node),
             Gossip::Left { node } => {
-                // After an uninstall, that server is about to be removed from the web server's files.
+                // A node leaves when picored is uninstalled there. It is then removed from the files of this server's
+                // web server, so test the hand-over again a little later.
                 if self.apps.iter().any(|own| own.hand_over.protection.works()) {
                     self.hand_over.test_after_pause(now);
                 }
                 self.node_news(EventKind::NodeLeft, &node);
             }
             Gossip::Moved { node, to, .. } => {
+                // Until the move was confirmed, it looked like two servers with one name. Take that warning out of
+                // `status`.
                 self.log_throttle.resolve(Kind::Conflict, &event_text::conflict(&node, to));
                 self.compare_app_tags(now, &node);
                 self.node_news(EventKind::NodeAddress, &node);
@@ -69,16 +81,19 @@ impl Agent {
                 self.rules.voters.drop(&node);
             }
 
-            // What the others know about this node.
+            // What the others know about this node. `OwnSeen` has tags of this node that a peer still lists, which may
+            // be those of an earlier process.
             Gossip::OwnSeen { meta } => {
                 self.delivery.handle_own_tags(now, self.wall.unix_secs(now), &meta);
                 self.needs_pass = true;
             }
-            // Others had declared this node failed. The refutation may be its only sign that it was away.
+            // Others had declared this node failed, and it has corrected them. That may be its only sign that it was
+            // away.
             Gossip::Refuted { .. } if self.rules.has_settled => self.note_refutation(now),
             Gossip::LeaveDone => self.shutdown.leave_done(),
 
-            // Delivery's records and the history of uptime, which share one kind of request.
+            // The handlers' records of what is published, and the history of uptime. Both use one kind of request: an
+            // empty one asks for the records, and any other for the history.
             Gossip::RecordsRequested { id, request } if request.is_empty() => {
                 self.membership.answer_records(now, id, &self.delivery.shared_records())
             }
@@ -95,6 +110,7 @@ impl Agent {
             Gossip::Synced { addr, join: true, error: None } => {
                 self.log_throttle.target_reached(&addr.to_string());
             }
+            // A ping or join has ended. It belongs to this node's request for the turn, or to an operator's command.
             Gossip::Tried { id, result } => {
                 if let Some(claim) = &mut self.operator.overrides.claim {
                     claim.handle_result(id, &result);
@@ -106,6 +122,7 @@ impl Agent {
         }
     }
 
+    /// Handles a member that has joined. `returned` is set if it was a member before.
     fn handle_joined(&mut self, now: Instant, node: &str, returned: bool) {
         self.compare_app_tags(now, node);
         // The set-up adds a new server to the web server's files as it joins, so test the hand-over again.
@@ -119,7 +136,8 @@ impl Agent {
     }
 
     /// Ends the pause between passes if a published server is suspected. The next pass starts the extra pings that find
-    /// out whether it is silent, and the ping that has just failed counts for that only if they start now.
+    /// out whether the server is silent. If they start at once, the failed ping that caused the suspicion counts
+    /// towards that silence.
     fn handle_suspected(&mut self, now: Instant, node: &str) {
         if self.delivery.jobs().any(|(_, job)| job.record().has_address_of(node)) {
             self.paused_until = now;

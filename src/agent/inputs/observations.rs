@@ -13,6 +13,7 @@ use crate::tags::Name;
 #[derive(Default)]
 pub struct Observer(pub(super) Option<Box<Observations>>);
 
+/// The state inside an [`Observer`].
 #[derive(Default)]
 pub(super) struct Observations {
     /// The observation of each server that this node observes. `None` while this node is not an observer.
@@ -28,12 +29,14 @@ pub(super) struct Observations {
 }
 
 impl Observer {
+    /// The value of this node's tag `o.APP`. `None` while this node is not an observer.
     pub fn tag(&self) -> Option<String> {
         let Observations { servers, addresses, removed, .. } = self.0.as_deref()?;
         Some(outside::tag(servers.as_deref()?, addresses, removed))
     }
 
-    /// The servers that the rule has removed, apart from those that no other node could still observe.
+    /// The servers that the rule keeps out of DNS. A removed server is not listed if no node other than itself can
+    /// observe the app, because nobody could then report that it is reachable again.
     pub fn unreachable(&self, membership: &Membership, me: &str, app: &str) -> Vec<Rc<str>> {
         let Some(Observations { removed, .. }) = self.0.as_deref() else { return Vec::new() };
         let is_observed =

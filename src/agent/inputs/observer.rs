@@ -19,21 +19,24 @@ use crate::time::Instant;
 impl Agent {
     /// Counts the probes that have ended. This comes first in a pass, so that the decision sees this node's new findings.
     pub(crate) fn count_observations(&mut self) {
-        // A failed probe proves nothing while this node's own pings get lost.
+        // A failed probe proves nothing while this node's own pings get lost. Gossip's health score is then above 0.
         let is_healthy = self.membership.health_score() == 0;
         for own in &mut self.apps {
             let Some(Observations { servers, addresses, .. }) = own.observer.0.as_deref_mut() else {
                 continue;
             };
+            // Give each observation the result of its last probe.
             let app = &own.checks.config().name;
             for observation in servers.iter_mut().flatten().chain(&mut *addresses) {
                 let last = |purpose| self.rules.probes.last(&ProbeKey::node(app, &observation.node, purpose));
                 // If other servers answer this node's probes, a failure is not the fault of this node's network.
                 let other_answers = last(Purpose::OtherServers).is_some_and(|probe| probe.answered);
                 if let Some(probe) = last(Purpose::Observed) {
+                    // `hold_up` is the app's setting for how long a server must be back before it is published again.
                     observation.update(probe, is_healthy, other_answers, own.policy.hold_up);
                 }
             }
+            // Note the single addresses to which this machine could not even send a probe.
             for address in addresses {
                 let key = ProbeKey::node(app, &address.node, Purpose::Observed);
                 if self.rules.probes.unsendable_at(&key).is_some() {
@@ -49,11 +52,13 @@ impl Agent {
         for own in &mut self.apps {
             let before =
                 own.observer.0.as_mut().map(|known| core::mem::take(&mut known.removed)).unwrap_or_default();
+            // With `"outside": "warn"`, the rule removes no server.
             if own.policy.outside.is_some_and(|outside| outside.removes) {
                 let reports = Reports::read(own.name(), own.policy.outside, membership.members());
                 let is_removed = |node: &&Rc<str>| match reports.verdict(node) {
                     Verdict::Remove => true,
                     Verdict::Reachable => false,
+                    // Without a clear verdict, a server stays as it was.
                     Verdict::Undecided | Verdict::Warn => before.contains(node),
                 };
                 own.observer.0.get_or_insert_default().removed =
@@ -64,6 +69,7 @@ impl Agent {
 
     /// Chooses the servers that this node observes. Returns their probes.
     pub(crate) fn observe(&mut self, now: Instant) -> Vec<WantedProbe> {
+        // A node that may not act may be cut off, so it observes nobody. A brief pause for a suspicion does not count.
         let is_connected = matches!(self.rules.may_act, Ok(()) | Err(Reason::Suspecting { .. }));
         let (me, mut wanted) = (&*self.identity.node, Vec::new());
         for (own, app) in self.apps.iter_mut().zip(&self.decisions) {
@@ -77,6 +83,7 @@ impl Agent {
                 continue;
             }
 
+            // Each server that is assigned to this node gets an observation and its probes.
             let observers = observers(&self.membership, me, &app.name);
             let reports = Reports::read(&app.name, own.policy.outside, self.membership.members());
             let (mut observations, mut addresses) = (Vec::new(), Vec::new());

@@ -2,6 +2,10 @@
 //!
 //! With the setting `"outside": "auto"` only the port is tested. A port that is closed on most servers is then *closed by
 //! choice*, for example because the firewall admits only a CDN, and is probed less.
+//!
+//! An *observation* is what this node's probes have found about one server or address. The *reports* are the findings
+//! of all observers, from their tags. `own.policy.outside` has the settings of the observers, and `own.policy.verify`
+//! the request that tests the app.
 
 use core::net::IpAddr;
 
@@ -16,7 +20,8 @@ use crate::safety::verify::{ProbeKey, Purpose, WantedProbe};
 /// The most addresses of other servers that one probe tries. One answer is enough.
 const OTHER_ADDRESSES_MAX: usize = 4;
 
-/// The probe of an observed server. While it fails, a second probe asks servers that are known to be reachable.
+/// The probe of an observed server. While it fails, a second probe asks servers that are known to be reachable. If
+/// those answer, the failure is not the fault of this node's own network.
 pub fn server_probes(
     builder: ProbeBuilder<'_>,
     reports: &Reports<'_>,
@@ -35,6 +40,7 @@ pub fn server_probes(
         return [first, None];
     }
 
+    // The second probe asks the healthy, reachable servers other than this one and the observed one.
     let second = observation.failing_since.map(|since| {
         let others = app.instances.iter().filter(|other| *other.node != *me && other.node != instance.node);
         let reachable =
@@ -71,6 +77,8 @@ fn as_observed(
     probe: WantedProbe,
 ) -> Option<WantedProbe> {
     let outside = own.policy.outside?;
+    // If the port is closed by choice and this node already reports the server as unreachable, the regular interval is
+    // enough. Otherwise the observation chooses the interval.
     let every = if reports.is_closed_by_choice() && observation.is_reported() {
         outside.interval
     } else {
@@ -78,6 +86,7 @@ fn as_observed(
     };
 
     let mut probe = WantedProbe { since: observation.since, every, ..probe };
+    // With `auto`, only connect to the port. There is then no response to compare with those of healthy peers.
     if outside.is_auto {
         probe.request = None;
         probe.healthy_peers = Vec::new().into();

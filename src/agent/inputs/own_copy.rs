@@ -27,26 +27,31 @@ pub struct OwnDataCopy {
     pub cause: Box<str>,
     /// Since when the next complete copy has been awaited. `None` while the primary takes no writes.
     awaited_since: Option<Instant>,
-    /// When the primary was last seen to take writes, in Unix time. A new process assumes that it did until the first
-    /// update.
+    /// When the primary was last seen to take writes, in Unix seconds. It is 0 until the first update.
     writes_until: u64,
+    /// The alarm that the copy fails.
     fault: LastingFault,
-    /// Where this server has saved writes that the primary lacks. `None` until a child has looked, and empty if it has none.
+    /// The path at which this server has saved *lost writes*: data that it had, but that the primary lacks. `None`
+    /// until a child has looked for them, and empty if there are none.
     lost_writes: Option<Box<str>>,
     /// Set until the change of `lost_writes` has been passed on.
     has_news_of_writes: bool,
 }
 
 impl OwnDataCopy {
-    /// Notes whether the primary takes writes now, and raises the alarm after [`SILENCE_MAX`] without a complete copy.
+    /// Notes whether the primary takes writes now (`has_writes`), and raises the alarm after [`SILENCE_MAX`] without a
+    /// complete copy.
     pub fn update(&mut self, now: Instant, unix_secs: u64, has_writes: bool) {
-        // The second condition covers writes that have ended since the last update, and the third the first update.
-        if has_writes || self.awaited_since.is_some() || self.writes_until == 0 {
+        // If the primary took writes at the last update, it may have done so until now. A new process assumes the same.
+        let had_writes = self.awaited_since.is_some();
+        let is_first_update = self.writes_until == 0;
+        if has_writes || had_writes || is_first_update {
             self.writes_until = unix_secs;
         }
         self.awaited_since = if has_writes { self.awaited_since.or(Some(now)) } else { None };
 
         if self.next_deadline().is_some_and(|at| at <= now) {
+            // Such a long wait counts as enough failures for the alarm.
             self.failures = FAILURES_MAX;
             self.handle_failure("no copy has finished for 30 min");
         }
@@ -70,11 +75,13 @@ impl OwnDataCopy {
         self.fault.set(true);
     }
 
+    /// Records where this server has saved lost writes. An empty `place` means that there are none.
     pub fn handle_lost_writes(&mut self, place: &str) {
         self.has_news_of_writes |= self.lost_writes.as_deref() != Some(place);
         self.lost_writes = Some(place.into());
     }
 
+    /// Records a failed copy, unless the primary takes no writes.
     pub fn handle_failure(&mut self, cause: &str) {
         if self.awaited_since.is_none() {
             return;
@@ -86,6 +93,7 @@ impl OwnDataCopy {
         }
     }
 
+    /// Whether the alarm applies: too many copies have failed, or this server lacks something.
     pub fn is_failing(&self) -> bool {
         self.failures >= FAILURES_MAX || self.has_lack
     }
@@ -100,6 +108,7 @@ impl OwnDataCopy {
         self.failures >= FAILURES_MAX || self.missing_secs(copied_at) > LOSS_MAX_SECS
     }
 
+    /// Returns the start or the end of the alarm once. The start has no text, because the caller uses `cause`.
     pub fn poll_event(&mut self) -> Option<AlarmChange> {
         self.fault.poll_event(
             (EventKind::DataCopyFailing, ""),
@@ -117,6 +126,7 @@ impl OwnDataCopy {
         Some((if place.is_empty() { EventKind::WritesRecovered } else { EventKind::WritesLost }, place))
     }
 
+    /// When the wait for a complete copy becomes an alarm.
     pub fn next_deadline(&self) -> Option<Instant> {
         if self.failures >= FAILURES_MAX {
             return None;

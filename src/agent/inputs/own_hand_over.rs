@@ -17,6 +17,7 @@ const BROKEN_MAX: Duration = Duration::from_secs(90);
 /// The state of one site's hand-over on this server.
 #[derive(Default)]
 pub struct OwnHandOver {
+    /// The result of the last test.
     pub protection: Protection,
     /// Set if the last pass has chosen the mark `out`, with which the web server hands all visitors over.
     pub is_out: bool,
@@ -24,7 +25,8 @@ pub struct OwnHandOver {
     pub visited_until: Instant,
     /// Set if the app is not up on some server, which may be why a test fails.
     pub has_down_server: bool,
-    /// Present if the hand-over has worked before, and does not work now. One that has never worked raises no alarm.
+    /// The fault that the hand-over has worked before, and does not work now. A hand-over that has never worked raises
+    /// no alarm.
     loss: LastingFault,
 }
 
@@ -32,7 +34,7 @@ pub struct OwnHandOver {
 #[derive(Default)]
 pub struct OwnStandby {
     is_standby: bool,
-    /// Present if this standby has not refused the test write.
+    /// The fault that this standby has not refused the test write.
     no_proof: LastingFault,
 }
 
@@ -51,22 +53,27 @@ pub(super) struct LastingFault {
 
 /// The start or the end of an alarm.
 pub struct AlarmChange {
+    /// The event, which says which alarm this is and whether it starts or ends.
     pub kind: EventKind,
+    /// The message for the operator. It is empty if the caller has to supply one.
     pub text: &'static str,
-    /// Set if the event belongs in the log. An all-clear after the daemon's start does not.
+    /// Set if the event belongs in the log. It is false for the first result after the daemon's start, if that is good.
     pub is_news: bool,
 }
 
 impl OwnHandOver {
+    /// Takes the result of a test. `has_worked` says whether this test or any earlier one has passed.
     pub fn handle_test(&mut self, now: Instant, protection: Protection, has_worked: bool) {
         self.protection = protection;
         self.loss.handle_test(now, has_worked && !protection.works());
     }
 
-    /// Notes that a child has failed, so that the marks or their links could not be written.
+    /// Notes that the child which tests the hand-over or writes its marks has failed. That counts as a failed test if
+    /// the hand-over has worked until now, or has worked before and is failing already.
     pub fn handle_failure(&mut self, now: Instant) {
         if self.protection.works() || self.loss.is_present {
-            self.handle_test(now, Protection::Broken, true);
+            let has_worked = true;
+            self.handle_test(now, Protection::Broken, has_worked);
         }
     }
 
@@ -103,7 +110,7 @@ impl OwnHandOver {
 }
 
 impl OwnStandby {
-    /// Returns whether this server has just become a standby.
+    /// Records whether this server is a read-only standby. Returns whether it has just become one.
     pub fn set_role(&mut self, is_standby: bool) -> bool {
         if !is_standby {
             self.no_proof.clear();
@@ -112,6 +119,7 @@ impl OwnStandby {
         is_standby && !was_standby
     }
 
+    /// Takes the result of the test write. It is ignored unless this server is a standby.
     pub fn handle_test(&mut self, now: Instant, has_refused: bool) {
         if self.is_standby {
             self.no_proof.handle_test(now, !has_refused);
@@ -141,6 +149,7 @@ impl OwnStandby {
 }
 
 impl LastingFault {
+    /// Takes the result of a test. One that passes ends the fault and its alarm.
     pub(super) fn handle_test(&mut self, now: Instant, has_failed: bool) {
         if !has_failed {
             return self.clear();
@@ -162,6 +171,7 @@ impl LastingFault {
         self.is_alarm == Some(true)
     }
 
+    /// Ends the fault and its alarm, but remembers what was reported.
     fn clear(&mut self) {
         *self = Self { is_alarm: Some(false), reported: self.reported, ..Self::default() };
     }

@@ -15,6 +15,7 @@ use crate::time::Instant;
 
 /// What the reports say about this node's instance of an app.
 struct Reachability {
+    /// `Warn` and `Remove` both mean that the observers cannot reach the instance, and raise the alarm.
     verdict: Verdict,
     /// The text for the operator, if any observer has complained.
     warning: Option<String>,
@@ -26,6 +27,7 @@ impl Agent {
         for index in 0..self.apps.len() {
             let app = &self.decisions[index];
             let Some(found) = self.reachability(&self.apps[index], app) else {
+                // Nothing judges this instance, so end any earlier alarm. The end of an alarm needs no text.
                 self.delivery.handle_own_state(EventKind::AppReachable, Some(&app.name), "");
                 continue;
             };
@@ -53,6 +55,7 @@ impl Agent {
         Reachability { verdict, warning }: Reachability,
     ) {
         let app = &self.decisions[index].name;
+        // What was logged last about this app.
         let known = self.apps[index].observer.0.get_or_insert_default();
         let is_new_warning = known.warning != warning;
         known.warning.clone_from(&warning);
@@ -77,12 +80,14 @@ impl Agent {
         }
     }
 
-    /// Judges this node's instance of the app. `None` if no rule applies to it.
+    /// Judges this node's instance of the app. `None` if it has no instance, or if the app has neither observers nor an
+    /// alarm.
     fn reachability(&self, own: &OwnApp, app: &AppDecision) -> Option<Reachability> {
         let me = &self.identity.node;
         let instance = app.instance(me)?;
 
-        // Without any address the app is down, which is an alarm of its own.
+        // Warn if the server has lost some of its addresses. If it has lost all, the app is down, which has its own
+        // alarm.
         if let Some(addr) = self.identity.lost_by(own)
             && !self.identity.has_lost_all(own)
         {
@@ -96,7 +101,8 @@ impl Agent {
         }
 
         let reports = Reports::read(&app.name, own.policy.outside, self.membership.members());
-        // In these two cases, the complaint of a single observer is enough.
+        // The complaint of a single observer is enough in two cases. If this is the only published server, the whole
+        // site is at stake. And a pair of servers has no second observer.
         let is_only_server = own.policy.has_primary() && app.overall.desires(me);
         let is_pair = self.membership.members().filter(|member| member.state.is_running()).count() == 2;
         let verdict = if (is_only_server || is_pair) && instance.is_up() {
@@ -136,10 +142,12 @@ pub fn unreached<'a>(reports: &'a Reports<'_>, instance: &Instance) -> Option<Un
     }
     let first = *instance.addrs.first()?;
 
+    // If the observers agree that they cannot reach the server, name no single observer.
     let is_removed = instance.fault == Some(Fault::Unreachable);
     if is_removed || matches!(reports.verdict(&instance.node), Verdict::Warn | Verdict::Remove) {
         return Some(Unreached { observer: None, addr: first });
     }
+    // Otherwise one observer may fail to reach the server, or the observers may fail to reach one of its addresses.
     Some(match reports.complaint(&instance.node) {
         Some(observer) => Unreached { observer: Some(observer), addr: first },
         None => Unreached { observer: None, addr: reports.unreached_address(instance)? },

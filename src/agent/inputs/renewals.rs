@@ -17,10 +17,12 @@ pub struct Renewals {
     tested: Option<Vec<Box<str>>>,
     /// The first failing server that would really make a renewal fail.
     cause: Option<Box<str>>,
+    /// Raises the alarm if the tests keep failing.
     fault: LastingFault,
 }
 
 impl Renewals {
+    /// Takes the output of the child, which names the servers that fail the relay's test.
     pub fn handle_test(&mut self, output: &str) {
         let servers = ProofMessage(output).failing_servers();
         self.tested = Some(servers.map(|server| server.name.into()).collect());
@@ -32,10 +34,11 @@ impl Renewals {
         let had_faults = !servers.is_empty();
         self.cause =
             servers.into_iter().find(|server| apps.iter().any(|app| affects_renewals(server, me, app)));
-        // A fault that is excused for now does not end the alarm.
+        // If servers fail but all of them are excused, the test counts neither way: it raises no alarm, and ends none.
         if self.cause.is_some() || !had_faults {
             self.fault.handle_test(now, had_faults);
         }
+        // The events have no text here, because the caller takes it from `Self::text`.
         self.fault.poll_event((EventKind::RenewalFailing, ""), (EventKind::RenewalRecovered, ""))
     }
 
@@ -44,6 +47,7 @@ impl Renewals {
         self.cause.as_deref().map(explain).unwrap_or_default()
     }
 
+    /// The tag that names the failing server, so that `status` on the other nodes shows it too.
     pub fn tag(&self) -> Option<Entry> {
         Some(Name::Renewal.with(&from_text(self.cause.as_ref()?)))
     }
@@ -51,8 +55,9 @@ impl Renewals {
 
 /// Whether a failed test of `server` would make a renewal on this server, `me`, fail.
 ///
-/// The CA asks only published servers, so another server counts only while it is published. This server counts while any
-/// other is published. A server that is down never counts, because it has an alarm of its own.
+/// The CA asks only published servers. If `server` is another one, it must be published, because only then must it
+/// relay this server's challenges. If `server` is this one, some other server must be published, because only then is a
+/// relay needed. A server that is down never counts, because it has an alarm of its own.
 fn affects_renewals(server: &str, me: &str, app: &AppDecision) -> bool {
     let mut published = app.published.iter().flat_map(|set| set.iter());
     app.instance(server).is_some_and(|instance| instance.is_up())

@@ -22,6 +22,7 @@ impl Agent {
     /// Updates this server's role in each app. A newly requested promotion makes the next copy due at once.
     pub(crate) fn review_roles(&mut self, now: Instant) {
         for own in &mut self.apps {
+            // The primary that the configuration names. An app without one, or without a standby, has no roles.
             let named = match own.policy.named_primary() {
                 Some(named) if own.has_role() => named,
                 _ => {
@@ -31,7 +32,8 @@ impl Agent {
             };
             let app = &*own.checks.config().name;
             let mut runs = self.delivery.jobs_of(app).map(|(_, job)| job.last_success()).peekable();
-            // Without a handler, a decision counts as published.
+            // When the last successful run for the app began here. Without a handler, a decision counts as published at
+            // once.
             let published_at = if runs.peek().is_some() { runs.max().flatten() } else { Some(now) };
 
             // A server is called when the configuration has changed to name it as the primary, and its promotion is still
@@ -64,6 +66,8 @@ impl Agent {
 
         let mut findings = Vec::new();
         for (own, app) in self.apps.iter_mut().zip(&self.decisions) {
+            // The alarm that the copy fails. On a server that copies no data, a pretended success ends any earlier
+            // alarm.
             if !own.copies_data() {
                 own.data_copy.handle_success();
             }
@@ -74,11 +78,13 @@ impl Agent {
                 findings.push(Finding { app: app.name.clone(), text: text.to_owned(), change });
             }
 
+            // The alarm that this server had writes which the primary lacks. `place` is where it has saved them.
             if let Some((kind, place)) = own.data_copy.poll_lost_writes() {
                 let change = AlarmChange { kind, text: "", is_news: kind.is_alarm() };
                 findings.push(Finding { app: app.name.clone(), text: place.to_owned(), change });
             }
 
+            // The alarm that the app has no primary.
             own.vacancy.update(now, &self.identity.node, app);
             if let Some(change) = own.vacancy.poll_event() {
                 let text = app.vacancy().map_or(change.text.into(), |vacancy| vacancy.to_string());
@@ -86,6 +92,7 @@ impl Agent {
             }
         }
 
+        // Tell the event handlers and the log.
         for Finding { app, text, change } in findings {
             self.delivery.handle_own_state(change.kind, Some(&app), &text);
             if change.is_news {
@@ -94,6 +101,7 @@ impl Agent {
         }
     }
 
+    /// The next time at which a role, one of the alarms or one of the children needs a pass.
     pub(crate) fn roles_deadline(&self) -> Option<Instant> {
         let of_app = |own: &OwnApp| {
             earliest([own.role.next_deadline(), own.data_copy.next_deadline(), own.vacancy.next_deadline()])

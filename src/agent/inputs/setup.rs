@@ -10,11 +10,13 @@ use crate::membership::Member;
 use crate::tags::Name;
 use crate::text::alike;
 
+/// The names of the parts of the configuration that are compared.
 const PARTS: [&str; 3] = ["nodes", "checks", "alerts"];
 
 /// A summary of the settings that must be the same on all servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Setup {
+    /// The number of servers in `nodes`.
     servers: u16,
     /// The hash of each of the [`PARTS`], in that order. It is 0 for a part that the file lacks.
     hashes: [u16; 3],
@@ -43,6 +45,7 @@ struct ServerSetup<'a> {
 }
 
 impl Setup {
+    /// `hashes` are in the order of [`PARTS`], with 0 for a part that the file lacks.
     pub fn new(servers: usize, hashes: [u32; 3]) -> Self {
         // Folds a hash into 16 bits. Only 0 may become 0, because that stands for a missing part.
         let fold = |hash: u32| ((hash ^ (hash >> 16)) as u16).max(u16::from(hash != 0));
@@ -55,6 +58,7 @@ impl Setup {
         Some(Self { servers: fields.next()??, hashes: [fields.next()??, fields.next()??, fields.next()??] })
     }
 
+    /// The value of the tag `t.setup`.
     pub fn tag(self) -> String {
         let [nodes, checks, alerts] = self.hashes.map(u32::from);
         format!("{:x}.{nodes:x}.{checks:x}.{alerts:x}", u32::from(self.servers))
@@ -71,11 +75,13 @@ impl Setup {
 }
 
 impl<'a> SetupDifference<'a> {
-    /// Compares the running members. It skips the `retired` ones, which are meant to keep their old file.
+    /// Compares the running members that this process has heard of, and not only read from its state file. It skips the
+    /// servers in the setting `retired`, which are out of service and keep their old file.
     pub fn among_running(members: impl Iterator<Item = &'a Member>, retired: &[Box<str>]) -> Option<Self> {
         Self::among(&mut members.filter(|member| member.state.is_running() && member.heard), retired)
     }
 
+    /// Compares `members`, apart from the `retired` ones. `None` if all have the same set-up.
     pub fn among(members: &mut dyn Iterator<Item = &'a Member>, retired: &[Box<str>]) -> Option<Self> {
         let mut all = Vec::new();
         for member in members.filter(|member| retired.iter().all(|name| **name != *member.name)) {
@@ -84,8 +90,9 @@ impl<'a> SetupDifference<'a> {
             }
         }
 
-        // Boyer and Moore's vote: `lead` rises for each server that agrees with the candidate and falls for each other one,
-        // and at 0 the candidate is replaced. A set-up that most servers have always wins. If there is none, any may.
+        // Find the most common set-up by Boyer and Moore's vote. `usual` is the candidate. `lead` rises for each server
+        // that agrees with it and falls for each other one, and at 0 the candidate is replaced. If more than half of
+        // the servers have the same set-up, that one wins. Otherwise any of them may win.
         let (mut usual, mut lead) = (*all.first()?, 0);
         for &server in &all {
             if lead == 0 {

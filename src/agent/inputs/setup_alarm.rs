@@ -16,6 +16,7 @@ const UNLISTED_ALARM_AFTER: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub struct SetupAlarm {
+    /// Since when the running members' files have differed.
     differs_since: Option<Instant>,
     /// When the alarm will be raised, if the difference lasts.
     due: Option<Instant>,
@@ -24,7 +25,8 @@ pub struct SetupAlarm {
 }
 
 impl SetupAlarm {
-    /// Returns the alarm's new state with its text, if that has changed.
+    /// Returns the alarm's new state with its text, if that has changed. The servers in the setting `retired` are out
+    /// of service, and are not compared.
     pub fn update<'a>(
         &mut self,
         now: Instant,
@@ -38,6 +40,7 @@ impl SetupAlarm {
             return self.end(members, retired);
         };
 
+        // Wait until the difference has lasted long enough.
         let wait = if difference.lacks_a_server { UNLISTED_ALARM_AFTER } else { ALARM_AFTER };
         let due = *self.differs_since.get_or_insert(now) + wait;
         if now < due {
@@ -47,6 +50,7 @@ impl SetupAlarm {
         if self.is_raised == Some(true) {
             return None;
         }
+        // There is no reporter if no server has alerts in its file.
         let Some(reporter) = difference.reporter else {
             self.is_raised = None;
             return None;

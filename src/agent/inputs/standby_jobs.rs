@@ -16,22 +16,26 @@ use crate::time::{Instant, earliest};
 const COPY_EVERY: Duration = Duration::from_secs(60);
 /// The pause between two look-ups, and between two inspections while the primary's data is in doubt.
 const SHORT_PAUSE: Duration = Duration::from_secs(5);
+/// The pause between two inspections while the primary's data is known to be there.
 const INSPECT_EVERY: Duration = Duration::from_secs(3_600);
 
 /// The timers of the children, indexed by [`StandbyJob`].
 #[derive(Default)]
 pub struct StandbyJobs([Timer; 3]);
 
+/// The schedule of one of the three children.
 #[derive(Default)]
 struct Timer {
     /// Set while some app needs this job.
     is_wanted: bool,
+    /// The earliest start of the next child.
     due_at: Instant,
     /// When the running child has started. `None` while none runs.
     started: Option<Instant>,
 }
 
 impl StandbyJobs {
+    /// Makes the next copy due at once.
     pub fn copy_soon(&mut self, now: Instant) {
         self.0[StandbyJob::Copy as usize].due_at = now;
     }
@@ -53,7 +57,8 @@ impl Agent {
     pub(crate) fn start_standby_jobs(&mut self, now: Instant) {
         let copies = self.rules.has_settled && self.apps.iter().any(OwnApp::copies_data);
         let looks_up = self.apps.iter().any(|own| own.role.needs_look_up());
-        // The sources are the apps whose primary this server is, and whose data picored copies itself.
+        // The sources are the apps whose primary this server is (only a primary has a `term`), and whose data picored
+        // copies itself. While the data of any is in doubt, inspect it again soon.
         let mut sources =
             self.apps.iter().filter(|own| own.role.term.is_some() && own.policy.copying() == Copying::Made);
         let inspects = sources.clone().next().is_some();
@@ -80,6 +85,7 @@ impl Agent {
         let timer = &mut self.standby_jobs.0[job as usize];
         let started = timer.started.take().unwrap_or(now);
 
+        // Plan the next run.
         match job {
             // `copy_soon` was called during this run, for a promotion. The next copy stays due at once.
             StandbyJob::Copy if timer.due_at > started => {}
@@ -88,6 +94,8 @@ impl Agent {
             StandbyJob::Inspect => timer.due_at = now + INSPECT_EVERY,
         }
         for own in &mut self.apps {
+            // Only a look-up and a failed copy have a result here. Otherwise the children report through the control
+            // socket.
             match (job, result) {
                 (StandbyJob::Copy, Ok(_)) | (StandbyJob::Inspect, _) => {}
                 (StandbyJob::Copy, Err(why)) => own.data_copy.handle_failure(why),

@@ -28,6 +28,7 @@ const ALL_WATCH_UP_TO: usize = 128;
 impl Agent {
     /// Pings the suspects that this node would remove. Returns the probes of their endpoints, and of the witnesses.
     pub(crate) fn watch_suspects(&mut self, now: Instant) -> Vec<WantedProbe> {
+        // Choose the suspects to watch. An app can be probed only if it has the setting `verify`.
         let apps = self.apps.iter().zip(&self.decisions).filter(|(own, _)| own.policy.verify.is_some());
         let suspects = apps.flat_map(|(_, app)| self.suspects(now, app));
         let mut nodes = sorted_set(suspects.map(|instance| instance.node.clone()).collect());
@@ -35,10 +36,12 @@ impl Agent {
         self.membership.watch(now, &nodes);
 
         let evidence = self.evidence(now);
+        // A long list gets a buffer whose memory goes back to the system when it is dropped.
         let mut wanted = if nodes.len() * self.apps.len() > WATCHES_MAX { long_buffer() } else { Vec::new() };
         if let Some(watch) = evidence.partner_watch() {
             wanted.append(&mut self.rules.witness_probes(ProbeKey::PairWitness, watch.since, WITNESS_EVERY));
         }
+        // Probe each app of each suspect that has not answered a ping.
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             let builder = ProbeBuilder { own, app, me: &self.identity.node };
             for instance in nodes.iter().filter_map(|node| app.instance(node)) {
@@ -47,9 +50,10 @@ impl Agent {
                 // request for every site each second.
                 let endpoint = evidence.endpoint(own, watch);
                 let serves = endpoint.answered_at.is_some() && !endpoint.has_failed;
-                let pause = if serves { self.apps.len().div_ceil(PROBES_PER_SECOND) as u32 } else { 1 };
-                let every = Duration::from_secs(PROBES.into()) * pause;
-                // The probes of one endpoint overlap. They begin one second apart, and only those that have begun are listed.
+                let slowdown = if serves { self.apps.len().div_ceil(PROBES_PER_SECOND) as u32 } else { 1 };
+                let every = Duration::from_secs(PROBES.into()) * slowdown;
+                // Each endpoint has `PROBES` overlapping probes, so that one lost packet cannot hide an answer. They
+                // begin one second apart, and only those that have begun are listed.
                 let begun = (0..PROBES).filter(|&nth| now.since(watch.since).as_secs() >= nth.into());
                 let Some(probe) = builder.endpoint(instance, Purpose::Suspect(0)) else { continue };
                 wanted.extend(begun.map(|nth| {

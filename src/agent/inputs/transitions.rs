@@ -3,6 +3,8 @@
 //! - A change between `up`, `down` and `maint` is a transition.
 //! - `unknown` never replaces a result, so a restart (`up`, `unknown`, `up`) is no transition.
 //! - An instance's first result is a transition only if this node saw it as `unknown` and has settled.
+//!
+//! A *transition* is a change that is logged as news. A node has *settled* once its wait after the start is over.
 
 use std::rc::Rc;
 
@@ -11,20 +13,23 @@ use crate::check::AppState;
 /// How a tag compares with the last known state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TagChange {
+    /// The state is the same, or the tag has no result.
     Nothing,
-    /// The instance's first result, which is only logged.
+    /// The instance's first result as far as this node knows. It is logged, but not as a change.
     Learned,
+    /// The state has changed.
     Transition,
     /// The first result of a new instance is `up`. Handlers get this event too, although it ends no outage.
     FirstUp,
 }
 
+/// The last known state of one instance.
 struct KnownState {
     node: Rc<str>,
     app: Rc<str>,
     state: AppState,
-    /// Set if the state comes from the state file. An `unknown` may then belong to a restart, with an earlier `up` that
-    /// only the previous process saw.
+    /// Set if the state comes from the state file. A saved `unknown` may stem from a restart of that node, and the
+    /// instance may have been up before. So its next `up` is no [`TagChange::FirstUp`].
     is_restored: bool,
 }
 
@@ -33,7 +38,8 @@ struct KnownState {
 pub struct Transitions(Vec<KnownState>);
 
 impl Transitions {
-    /// Records the state of `app` on `node`. `settled` is true once this node has passed the settle rule.
+    /// Records the state of `app` on `node`, and returns how it compares with the last one. `settled` says whether this
+    /// node has settled.
     pub fn learn(&mut self, node: &Rc<str>, app: &str, state: AppState, settled: bool) -> TagChange {
         let place = self.0.binary_search_by(|known| (&*known.node, &*known.app).cmp(&(&**node, app)));
         let known = match place {
@@ -64,11 +70,12 @@ impl Transitions {
 
     /// Returns the last known results of `node`'s apps.
     pub fn check_results(&self, node: &str) -> impl Iterator<Item = (&str, &'static str)> {
-        let its = self.0.iter().filter(move |known| *known.node == *node && known.state != AppState::Unknown);
-        its.map(|known| (&*known.app, known.state.as_str()))
+        let results =
+            self.0.iter().filter(move |known| *known.node == *node && known.state != AppState::Unknown);
+        results.map(|known| (&*known.app, known.state.as_str()))
     }
 
-    /// Forgets the apps that `node` no longer has, so that changing names cannot fill the memory.
+    /// Keeps only those apps of `node` for which `has` is true, so that changing names cannot fill the memory.
     pub fn keep(&mut self, node: &str, has: impl Fn(&str) -> bool) {
         let from = self.0.partition_point(|known| *known.node < *node);
         let count = self.0.iter().skip(from).take_while(|known| *known.node == *node).count();
@@ -79,6 +86,7 @@ impl Transitions {
         }
     }
 
+    /// Forgets all apps of `node`.
     pub fn forget(&mut self, node: &str) {
         self.0.retain(|known| *known.node != *node);
     }

@@ -1,4 +1,4 @@
-//! The alarm that an app has no primary, that is, no server that has the newest data and takes writes.
+//! The alarm about a *vacancy*: an app has no primary, that is, no server that has the newest data and takes writes.
 
 use core::time::Duration;
 
@@ -11,12 +11,15 @@ const VACANCY_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 pub struct VacancyAlarm {
+    /// When the vacancy becomes an alarm. `None` if there is no vacancy, or if another server reports it.
     alarm_at: Option<Instant>,
+    /// Whether the alarm is raised, and whether that was reported.
     fault: LastingFault,
 }
 
 impl VacancyAlarm {
-    /// Raises or ends the alarm. Only the vacancy's reporter raises it, so that the operator gets one message.
+    /// Raises or ends the alarm. The decision names one server as the vacancy's *reporter*. Only that server raises the
+    /// alarm, so that the operator gets one message.
     pub fn update(&mut self, now: Instant, me: &str, app: &AppDecision) {
         let is_reporter = app.vacancy().is_some_and(|vacancy| vacancy.reporter == me);
         self.alarm_at = if is_reporter { self.alarm_at.or(Some(now + VACANCY_MAX)) } else { None };
@@ -27,6 +30,7 @@ impl VacancyAlarm {
         }
     }
 
+    /// Returns the start or the end of the alarm once. The start has no text, because the caller describes the vacancy.
     pub fn poll_event(&mut self) -> Option<AlarmChange> {
         let recovery = (EventKind::PrimaryRecovered, "a server is the primary again");
         self.fault.poll_event((EventKind::PrimaryFailing, ""), recovery)

@@ -1,4 +1,5 @@
-//! Logs how an app's decision changes. No rule reads this memory.
+//! Logs how an app's decision changes. To find the changes, it remembers what was logged last. No safety rule reads
+//! that.
 
 use std::rc::Rc;
 
@@ -13,8 +14,11 @@ use crate::time::Instant;
 /// What the log has last said about one app.
 #[derive(Default)]
 pub struct Logged {
+    /// The safety rule that restricted the desired set.
     guard: Option<Reason>,
+    /// The desired set.
     desired: Option<Addresses>,
+    /// The state of the whole site.
     site: SiteCondition,
     /// The other servers that were logged as silent or unreachable. One stays listed while it is pinged as a suspect, so
     /// that it is not logged twice.
@@ -24,7 +28,8 @@ pub struct Logged {
 }
 
 impl Logged {
-    /// Says once why another server is removed although it is up, or stays although its node has failed.
+    /// Returns the events about the other servers that DNS treats against their announced state, each only once. Such a
+    /// server is removed although its app is up, or stays although its node has failed.
     pub fn of_servers(
         &mut self,
         now: Instant,
@@ -34,6 +39,8 @@ impl Logged {
     ) -> Vec<Event> {
         let mut events = Vec::new();
 
+        // The servers that are removed although their app is up. Their `fault` says that they are silent or
+        // unreachable.
         let has_fault = |node: &str| app.instance(node).is_some_and(|instance| instance.fault.is_some());
         self.faulty.retain(|node| has_fault(node) || membership.watch_of(node).is_some());
         self.faulty.shrink_to_fit();
@@ -44,6 +51,8 @@ impl Logged {
             }
         }
 
+        // The servers that stay although their node has failed. `held` lists the addresses that a rule holds, with the
+        // reason.
         let before = core::mem::take(&mut self.still_serving);
         for (_, reason) in &app.overall.held {
             let Reason::StillServes { node } = reason else { continue };
@@ -69,12 +78,14 @@ impl Logged {
             if self.desired != overall.desired {
                 events.push(event_text::published(now, &app.name, desired));
             }
-            // An equal set is taken too, so that the older copy is freed.
+            // The sets are shared pointers. Store the new one even if it is equal, so that the memory of the old one is
+            // freed.
             self.desired = Some(desired.clone());
         }
         events
     }
 
+    /// Returns the event for a change in the state of the whole site.
     pub fn of_site(&mut self, now: Instant, app: &AppDecision) -> Option<Event> {
         let has_maintenance = app.instances.iter().any(|server| server.in_maintenance());
         let current = SiteCondition { state: app.site, lacks_text: app.lacks_text() };

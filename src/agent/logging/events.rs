@@ -14,7 +14,8 @@ use crate::wire::lzw;
 
 /// The longest message of an event, in bytes.
 pub const TEXT_MAX: usize = 2 * REASON_MAX;
-/// The two clocks are read one after the other. A difference below this is jitter, not a change of the date.
+/// The driver reads the monotonic clock and the date one after the other. So a difference below this is jitter, and
+/// does not mean that the date was set.
 const SAME_DATE: Duration = Duration::from_millis(250);
 
 /// Converts instants to Unix time, once the driver has reported the date.
@@ -38,7 +39,7 @@ impl WallClock {
     pub fn unix(&self, at: Instant) -> Option<Duration> {
         self.0.map(|date| date.unix(at))
     }
-    /// Seconds since 1970, or 0.
+    /// Returns the Unix time of `at` in seconds, or 0 while the date is unknown.
     pub fn unix_secs(&self, at: Instant) -> u64 {
         self.unix(at).unwrap_or_default().as_secs()
     }
@@ -50,6 +51,7 @@ pub struct Event {
     pub at: Instant,
     pub level: Level,
     pub kind: EventName,
+    /// The pairs that the log shows as `key=value`.
     pub fields: Vec<(&'static str, Box<str>)>,
     /// A sentence without a full stop.
     pub text: Box<str>,
@@ -86,11 +88,13 @@ impl Event {
         self.pack(&mut texts).json_line(&texts, wall)
     }
 
-    /// Appends the event's keys and values to `texts`, and returns the rest of the event.
+    /// Splits the event for compact storage. Appends its keys and values to `texts`, with the message as the last pair,
+    /// and returns the rest of the event.
     fn pack(&self, texts: &mut Vec<u8>) -> EventHead {
         let start = texts.len();
         let fields = self.fields.iter().map(|(key, value)| (*key, value));
         for (key, value) in fields.chain([("message", &self.text)]) {
+            // The empty third part puts a separator after the value too.
             texts.extend([key.as_bytes(), value.as_bytes(), &[]].join(&SEPARATOR));
         }
         EventHead { at: self.at, level: self.level, kind: self.kind, len: (texts.len() - start) as u32 }
@@ -109,6 +113,7 @@ struct EventHead {
 const SEPARATOR: u8 = 0xFF;
 
 impl EventHead {
+    /// The JSON line of the event whose packed keys and values are `texts`.
     fn json_line(&self, texts: &[u8], wall: WallClock) -> String {
         let time = wall.unix(self.at).map(rfc3339).unwrap_or_default();
         let mut fields =
@@ -134,13 +139,15 @@ pub fn log_head(name: EventName, fields: &mut dyn Iterator<Item = (&str, &str)>)
 /// The last [`EVENTS_MAX`] events. One failover of many sites fills the list, so their texts are compressed.
 #[derive(Default)]
 pub struct RecentEvents {
+    /// The events without their texts, oldest first.
     heads: Vec<EventHead>,
-    /// The compressed texts of [`BLOCK`] events each.
+    /// The texts of the older events, oldest first. Each block has those of [`BLOCK`] events, compressed together.
     blocks: Vec<Box<[u8]>>,
     /// The texts of the newest events, which do not fill a block yet.
     texts: Vec<u8>,
 }
 
+/// The number of events whose texts are compressed together.
 const BLOCK: usize = 16;
 
 impl RecentEvents {
@@ -150,6 +157,7 @@ impl RecentEvents {
             self.blocks.push(lzw::deflate(&self.texts)[..].into());
             self.texts = Vec::new();
         }
+        // Old events can only be dropped a whole block at a time.
         if self.heads.len() == EVENTS_MAX + BLOCK {
             self.heads.drain(..BLOCK);
             self.blocks.remove(0);
@@ -159,11 +167,13 @@ impl RecentEvents {
 
     /// The JSON lines of the newest `n`, oldest first.
     pub fn newest(&self, n: usize, wall: WallClock) -> Vec<String> {
+        // Unpack all texts into one buffer.
         let mut all = long_buffer();
         for block in &self.blocks {
             lzw::inflate(lzw::Input::Apart(block), &mut all, usize::MAX).expect("`push` has compressed it");
         }
         all.extend_from_slice(&self.texts);
+        // Each head says how many bytes of that buffer are its own.
         let (mut lines, mut rest) = (Vec::new(), &all[..]);
         for (index, head) in self.heads.iter().enumerate() {
             let texts = rest.split_off(..head.len as usize).unwrap_or_default();

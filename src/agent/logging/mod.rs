@@ -18,6 +18,7 @@ use crate::wire;
 use core::net::SocketAddr;
 
 impl Agent {
+    /// Sends an event to the log, to the clients of `events --follow`, and to the list of recent events.
     pub(crate) fn emit(&mut self, event: Event) {
         self.log(&event);
         if !self.operator.followers.is_empty() {
@@ -28,20 +29,24 @@ impl Agent {
         self.events.push(event);
     }
 
+    /// Sends an event only to the log.
     pub(crate) fn log(&mut self, event: &Event) {
         self.actions.push_back(Action::Log { level: event.level.into(), line: event.log_line() });
     }
 
+    /// Logs what the throttle has returned, which is `None` while it holds a repeated message back.
     pub(crate) fn log_throttled(&mut self, event: Option<Event>) {
         if let Some(event) = event {
             self.log(&event);
         }
     }
 
-    /// Logs increases of membership's error counters. They go only to the log, so that a flood cannot displace the
-    /// recent events.
+    /// Logs each of gossip's error counters that has risen. `peer` is the address of the last input, which has caused
+    /// that. These messages go only to the log, so that a flood cannot displace the recent events.
     pub(crate) fn log_bad_input(&mut self, now: Instant, peer: SocketAddr) {
         let counters = self.membership.counters();
+        // One counter for each kind of malformed message, and then three others. `counted` has their last values in
+        // this order.
         let bad = counters.bad.into_iter().enumerate().map(|(kind, count)| (Kind::Bad(kind), count));
         let others = [
             (Kind::NotAllowed, counters.not_allowed),
@@ -60,6 +65,7 @@ impl Agent {
     }
 }
 
+/// The message for an error counter that has risen.
 fn bad_input_text(kind: Kind, peer: SocketAddr, membership: &Membership) -> String {
     let (text, way) = match kind {
         Kind::Bad(kind) => (format!("dropped a message: {}", wire::Error::KINDS[kind]), "from"),

@@ -8,6 +8,7 @@ use crate::encoding::names::names;
 pub enum EventName {
     /// An event that handlers can get too.
     Handler(EventKind),
+    /// An event that no handler gets.
     Log(LogEvent),
 }
 
@@ -98,7 +99,7 @@ names! {
         LogFailed = "log-failed",
         LogLost = "log-lost",
 
-        // Throttled.
+        // Errors that can repeat endlessly, and are logged only now and then.
         BadPacket = "bad-packet",
         NotAllowed = "not-allowed",
         Refused = "refused",

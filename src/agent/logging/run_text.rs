@@ -12,6 +12,7 @@ use crate::limits::OUTPUT_MAX;
 use crate::text::{cut, duration, printable};
 use crate::time::Instant;
 
+/// The event for what `delivery` reports about a handler.
 pub fn of_report(now: Instant, report: &Report) -> Event {
     let event = |name: &str| of_report_kind(now, name, &report.what).with("handler", &report.handler);
     match &report.app {
@@ -20,6 +21,7 @@ pub fn of_report(now: Instant, report: &Report) -> Event {
     }
 }
 
+/// The event without the fields `handler` and `app`. `name` is the subject of its sentence, such as `dns for web`.
 fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
     match kind {
         ReportKind::Started { reason, attempt, publish } => Event::info(
@@ -35,16 +37,19 @@ fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
             Event::info(now, LogEvent::HandlerDone, text).with("took_ms", &took.as_millis().to_string())
         }
         ReportKind::Failed { exit, output, retry_in } => run_failed(now, name, exit, output, *retry_in),
+        // The run has asked to be repeated later, which is no failure.
         ReportKind::Postponed { wait, last_line } => {
             let text = with_output(format!("{name} is postponed for {}", duration(*wait)), last_line);
             Event::info(now, LogEvent::HandlerPostponed, text)
         }
+        // The name servers were asked whether they answer with the published set.
         ReportKind::Audited { fault: Some(fault) } => {
             Event::warn(now, LogEvent::DnsDiffers, format!("{name} succeeds, but {fault}"))
         }
         ReportKind::Audited { fault: None } => {
             Event::info(now, LogEvent::DnsAgrees, format!("the name servers no longer contradict {name}"))
         }
+        // The handler's names have DNS records that it does not manage, and that get no failover.
         ReportKind::Unmanaged { records: Some(records) } => Event::warn(now, LogEvent::DnsDiffers, records),
         ReportKind::Unmanaged { records: None } => {
             Event::info(now, LogEvent::DnsAgrees, format!("{name} manages all addresses of its names again"))
@@ -58,6 +63,7 @@ fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
             let text = format!("{name} keeps failing; whatever it updates may be out of date");
             Event::new(now, Level::Error, EventKind::HandlerFailing, text)
         }
+        // The result of the periodic dry run.
         ReportKind::Retested { failure: Some(words) } => {
             let text = with_output(format!("the dry run of {name} fails"), words);
             Event::new(now, Level::Error, EventKind::RetestFailing, text)
@@ -94,6 +100,7 @@ fn run_failed(now: Instant, name: &str, exit: &Exit, output: &str, retry_in: Opt
     Event::warn(now, LogEvent::HandlerFailed, text).with("exit", &exit)
 }
 
+/// This node leaves the handler to the other nodes until `until`. `None` means until a reload.
 fn paused(now: Instant, name: &str, until: Option<Instant>) -> Event {
     let text = match until {
         Some(until) => format!("{name} is paused on this node for {}", duration(until.since(now))),
@@ -106,13 +113,16 @@ fn paused(now: Instant, name: &str, until: Option<Instant>) -> Event {
 /// names the changed records.
 fn with_output(text: String, printed: &str) -> String {
     const CUT: &str = "… (cut) …";
+    if printed.is_empty() {
+        return text;
+    }
     let room = TEXT_MAX.saturating_sub(text.len() + ": ".len());
     match printed.len() <= room {
-        _ if printed.is_empty() => text,
         true => format!("{text}: {printed}"),
         false => {
             let half = room.saturating_sub(CUT.len()) / 2;
             let start = cut(printed, half);
+            // The last `half` bytes, from the first character that begins within them.
             let end = (printed.len() - half..).find_map(|at| printed.get(at..)).unwrap_or_default();
             // Cut between words, because a truncated address looks like a different one.
             let start = start.rsplit_once(' ').map_or(start, |(words, _)| words);
@@ -141,6 +151,8 @@ pub fn output_line(report: &Report, output: &str) -> String {
     format!("{head}: {}", printable(output.trim_end()))
 }
 
+/// `picored test-handler` has started. `sends` is set if the handler is to send a real message, instead of making a dry
+/// run.
 pub fn test_started(now: Instant, handler: &str, sends: bool) -> Event {
     let how = if sends { "a real message" } else { "PICORED_DRY_RUN=1" };
     Event::info(now, LogEvent::HandlerTest, format!("testing {handler} with {how}")).with("handler", handler)

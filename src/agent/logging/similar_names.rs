@@ -7,8 +7,9 @@ use crate::membership::{Member, State, Target};
 use crate::time::Instant;
 
 impl Agent {
-    /// Names must match exactly, as in memberlist. A server reinstalled under a slightly different name is a new
-    /// member, and the cluster keeps waiting for the old one. Names are compared when the member count changes.
+    /// Warns about the first two members with similar names. Gossip compares names exactly. So a server that is
+    /// reinstalled under a slightly different name is a new member, and the cluster keeps waiting for the old one. The
+    /// names are compared only when the number of members has changed.
     pub(crate) fn warn_of_similar_names(&mut self, now: Instant) {
         let count = self.membership.members().count();
         if count == self.log_throttle.members_at_name_check {
@@ -16,8 +17,10 @@ impl Agent {
         }
         self.log_throttle.members_at_name_check = count;
 
-        let there = self.membership.members().filter(|member| member.state != State::Left);
-        let mut names: Vec<(u32, &Member)> = there.map(|member| (key(&member.name), member)).collect();
+        // Sorting by `key` puts similar names next to each other. Equal keys may be chance, so the names are compared
+        // too.
+        let present = self.membership.members().filter(|member| member.state != State::Left);
+        let mut names: Vec<(u32, &Member)> = present.map(|member| (key(&member.name), member)).collect();
         names.sort_unstable_by_key(|(key, _)| *key);
         let alike = names.windows(2).find_map(|pair| match pair {
             [(key, a), (other, b)] if key == other && Target::are_alike(&a.name, &b.name) => {
@@ -26,7 +29,8 @@ impl Agent {
             _ => None,
         });
         let Some([a, b]) = alike else { return };
-        let event = self.log_throttle.hit(now, Kind::Conflict, 1, || {
+        let occurrences = 1;
+        let event = self.log_throttle.hit(now, Kind::Conflict, occurrences, || {
             format!(
                 "{a} and {b} count as two members, because names must match letter for letter. If they are \
                  one server, give it one name (\"node\", or its host name) and run `picored forget` with \
@@ -39,7 +43,7 @@ impl Agent {
     }
 }
 
-/// Hashes the lower-case first label with FNV-1a, so that similar names sort together.
+/// A hash of the name up to its first dot, in lower case. Similar names have the same hash.
 fn key(name: &str) -> u32 {
     Fnv::start().write(name.split('.').next().unwrap_or_default().to_ascii_lowercase().as_bytes()).hash()
 }

@@ -14,7 +14,7 @@ pub struct SiteCondition {
     pub lacks_text: bool,
 }
 
-/// The words that follow "the site is".
+/// The words that follow "the site is". [`SiteCondition`] explains `lacks_text`.
 pub fn describe(state: SiteState, lacks_text: bool) -> &'static str {
     match state {
         SiteState::Down if lacks_text => {
@@ -33,7 +33,7 @@ pub fn describe(state: SiteState, lacks_text: bool) -> &'static str {
 }
 
 /// Returns the event if the site's condition differs from the `logged` one, which it updates. An unknown state is not
-/// logged, and neither is a healthy start.
+/// logged, and neither is a healthy start. `has_maintenance` says whether any of the site's servers is in maintenance.
 pub fn of_change(
     now: Instant,
     app: &str,

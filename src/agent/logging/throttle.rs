@@ -8,7 +8,8 @@ use crate::limits::LOG_REPEAT;
 use crate::time::Instant;
 use crate::wire;
 
-/// A kind of throttled event. [`Kind::Bad`] holds a [`wire::Error::kind`].
+/// A kind of throttled event. [`Kind::Bad`] is a malformed message, and holds the index of its error in
+/// [`wire::Error::KINDS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Bad(usize),
@@ -49,10 +50,13 @@ impl Kind {
 /// Counts the events of one kind between two log lines.
 struct Slot {
     kind: Kind,
+    /// When this kind was last logged.
     logged: Option<Instant>,
+    /// When `text` was last updated. `None` if it must not be shown in `status`.
     seen: Option<Instant>,
     /// Occurrences since the last log line.
     pending: u64,
+    /// The message of a recent occurrence.
     text: Box<str>,
     /// The peer that `text` is about.
     peer: Option<SocketAddr>,
@@ -70,12 +74,14 @@ struct FailedTarget {
     logged: Instant,
 }
 
+/// What is needed to hold repeated messages back.
 #[derive(Default)]
 pub struct LogThrottle {
     /// One slot for each kind that has occurred.
     slots: Vec<Slot>,
+    /// The `join` targets whose failure was logged.
     targets: Vec<FailedTarget>,
-    /// The number of members when their names were last compared.
+    /// The number of members when `similar_names.rs` last compared their names.
     pub members_at_name_check: usize,
     /// Membership's error counters at the last comparison: one for each kind of bad input, and then `not_allowed`,
     /// `refused` and `send_errors`.
@@ -83,7 +89,8 @@ pub struct LogThrottle {
 }
 
 impl LogThrottle {
-    /// Counts `count` occurrences. Returns an event if one is due.
+    /// Counts `count` occurrences, whose message `text` builds. Returns an event unless this kind was logged within the
+    /// last minute.
     pub fn hit(&mut self, now: Instant, kind: Kind, count: u64, text: impl Fn() -> String) -> Option<Event> {
         self.hit_by(now, kind, count, None, &text)
     }
@@ -141,11 +148,11 @@ impl LogThrottle {
 
     /// Removes this message from [`Self::recent`], because its cause is gone.
     pub fn resolve(&mut self, kind: Kind, text: &str) {
-        let its = self.slots.iter_mut().filter(|slot| slot.kind == kind && *slot.text == *text);
-        its.for_each(|slot| slot.seen = None);
+        let matching = self.slots.iter_mut().filter(|slot| slot.kind == kind && *slot.text == *text);
+        matching.for_each(|slot| slot.seen = None);
     }
 
-    /// Returns the next delayed event that is due. Call it until it returns `None`.
+    /// Returns the next event that was held back and is now due. Call it until it returns `None`.
     pub fn poll(&mut self, now: Instant) -> Option<Event> {
         self.slots.iter_mut().find(|slot| slot.pending > 0 && slot.is_due(now)).map(|slot| slot.flush(now))
     }
@@ -172,10 +179,12 @@ impl LogThrottle {
 }
 
 impl Slot {
+    /// Whether this kind may be logged again.
     fn is_due(&self, now: Instant) -> bool {
         self.logged.is_none_or(|at| now >= at + LOG_REPEAT)
     }
 
+    /// Returns the event for the pending occurrences, and counts them as logged.
     fn flush(&mut self, now: Instant) -> Event {
         let count = core::mem::take(&mut self.pending);
         self.logged = Some(now);

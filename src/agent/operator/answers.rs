@@ -46,7 +46,8 @@ impl Agent {
         }
     }
 
-    /// Reports that the shutdown has begun. The final line follows when it is complete.
+    /// Answers `stop`, `restart` or `leave` with a line that says that the shutdown has begun. The connection stays
+    /// open, and gets a final line when the shutdown is complete.
     pub(super) fn reply_ending(&mut self, client: ClientId) {
         if matches!(self.shutdown, Shutdown::Ended) {
             return self.reply(client, reply_line(&Done { message: "picored has already stopped".into() }));
@@ -62,6 +63,7 @@ impl Agent {
         }
     }
 
+    /// Answers `log-level`.
     pub(super) fn set_log_level(&mut self, now: Instant, client: ClientId, level: log::LevelFilter) {
         self.operator.level_changed = true;
         // Log the change first, because the new level may suppress the message.

@@ -41,16 +41,20 @@ impl Agent {
             }
 
             // A copy.
+            // The primary gives the copy its serial number. `term` and `serial` describe the data that the standby has
+            // now.
             CopyStep::Export { standby, term, serial } => {
                 let standby = self.membership.member(standby).ok_or("the standby is no member here")?;
                 let standby_has = Position { term, serial, ..Position::default() };
                 message = export(own, standby, standby_has, unix_secs)?.to_message();
             }
+            // The standby notes which copy it is receiving.
             CopyStep::Begin { term, serial } => {
                 require_standby(own)?;
                 own.role.saved.term = term;
                 own.role.saved.serial = serial;
             }
+            // The data has arrived, and is `age_secs` old. With a `fault`, the copy counts as failed all the same.
             CopyStep::Done { age_secs, fault } => {
                 require_standby(own)?;
                 own.role.saved.copied_at = unix_secs.saturating_sub(age_secs);
@@ -82,7 +86,8 @@ impl Agent {
                 own.role.promoting_until = None;
             }
             CopyStep::Resign { freeze } => {
-                // The freezes are numbered. If the standby's last copy is from an earlier one, it may lack writes.
+                // The primary numbers its freezes, and `freeze` is the one during which the standby made its last copy.
+                // If that freeze has ended, the primary may have taken writes that the copy lacks.
                 let is_same_freeze = own.role.stage == Stage::Frozen && own.role.freezes == freeze;
                 if !is_same_freeze {
                     return Err("the primary has taken writes again".into());
@@ -91,7 +96,8 @@ impl Agent {
             }
             CopyStep::Promote => own.role.promote(&self.membership, app, unix_secs),
 
-            // An inspection.
+            // An inspection, which tests whether the primary's data is still there. `Emptied` means that most of it is
+            // gone.
             CopyStep::Emptied => own.role.handle_inspection(DataCheck::Emptied),
             CopyStep::Intact => own.role.handle_inspection(DataCheck::Intact),
         }
@@ -115,6 +121,7 @@ impl Agent {
     /// Builds the reply to [`CopyStep::Ask`] for the app at this index. [`control::Role`] explains the fields.
     fn role_reply(&self, now: Instant, index: usize) -> control::Role {
         let (own, app) = (&self.apps[index], &self.decisions[index]);
+        // The primary is the only server that takes writes.
         let primary = app.instances.iter().find(|server| server.is_only_writer);
         let saved = &own.role.saved;
         let copied_at = if saved.copied_at > 0 { Some(saved.copied_at) } else { None };

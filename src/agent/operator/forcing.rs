@@ -12,7 +12,8 @@ use crate::text::duration;
 use crate::time::Instant;
 
 impl Agent {
-    /// Forces the state of the local instance, or returns it to its checks.
+    /// Forces the state of the local instance of the app `name`, or lets its checks decide again. `time` says for how
+    /// long, and `by` names the operator. Returns the reply.
     pub(super) fn force(
         &mut self,
         now: Instant,
@@ -26,12 +27,15 @@ impl Agent {
             self.check_own_instance(name)?;
             let state = if to == ForceTo::Up { AppState::Up } else { AppState::Down };
             let entry = self.new_override(now, state, time, by);
+            // `None` also withdraws this node's claim to a turn, if it has one.
             self.set_overrides(&[Override { app: Some(name.into()), ..entry }], None)?;
             if to == ForceTo::Up {
+                // If this node has found its gossip address lost, the operator thereby says that it works again.
                 self.membership.reclaim_address();
             }
         } else {
             let was_forced = self.operator.overrides.unforce(name);
+            // If nothing was forced, the name may be wrong.
             if !was_forced {
                 self.check_own_instance(name)?;
             }
@@ -44,8 +48,9 @@ impl Agent {
             (_, Some(time)) => format!("{name} is forced {} for {}", to.as_str(), duration(time)),
             (_, None) => format!("{name} is forced {} until `picored app {name} auto`", to.as_str()),
         };
-        let own = self.operator.overrides.of_own(name);
-        if own.is_some_and(|entry| entry.state == AppState::Maint) {
+        // A maintenance takes precedence over a forced state.
+        let in_effect = self.operator.overrides.of_own(name);
+        if in_effect.is_some_and(|entry| entry.state == AppState::Maint) {
             message.push_str(" as soon as its maintenance is over (`picored maint off`)");
         }
         Ok(message)

@@ -7,11 +7,13 @@ use crate::text::{nearest, typed, visible};
 use crate::time::Instant;
 
 impl Agent {
+    /// Removes `node` from the member list, and returns the reply.
     pub(super) fn forget_member(&mut self, now: Instant, node: &str) -> Result<String> {
         let name = typed(node);
         match self.membership.forget_member(now, node) {
             Ok(is_in_config) => {
-                // Remove the member from the voters before the state is stored.
+                // Handle the membership's event now. That takes the member's vote away before the state file is
+                // written.
                 self.drain_membership(now);
                 let advice = "Remove it from \"members\", \"nodes\" and \"join\", or the next start expects it again. ";
                 let here = if is_in_config { advice } else { "" };

@@ -16,7 +16,7 @@ pub struct KeySource {
 }
 
 impl KeySource {
-    /// Returns a message for the operator while the keys in use differ from the stored ones.
+    /// Returns a message for the operator if the keys in use differ from the stored ones.
     pub fn problem(&self, in_use: &KeyRing) -> Option<String> {
         let Self { file, stored } = self;
         if in_use == stored {
@@ -37,16 +37,19 @@ impl KeySource {
 }
 
 impl Agent {
-    /// Applies the keys and their file name together, or neither.
+    /// Applies the keys and the name of their file from a reloaded configuration: both, or neither. `reloaded` collects
+    /// what to tell the operator.
     pub(crate) fn reload_keys(&mut self, now: Instant, new: KeySource, reloaded: &mut Reloaded) {
         let KeySource { file, stored: keys } = new;
         let before = self.membership.keys().clone();
         if keys != before && keys == self.key_source.stored {
-            // The stored keys are older than those in use. Going back to them would cut this node off.
+            // The configuration has not changed, but `serf keys` has set newer keys that could not be stored. Going
+            // back to the older ones would cut this node off.
             reloaded.notes.push(KEYS_NOT_STORED.into());
             return;
         }
         if keys != before {
+            // This fails if the change would turn encryption on or off.
             if !self.membership.set_keys(now, keys.clone()) {
                 reloaded.at_restart.push("keys".into());
                 reloaded.notes.push(FIRST_OR_LAST_KEY.into());
@@ -61,10 +64,12 @@ impl Agent {
         self.key_source = KeySource { file, stored: keys };
     }
 
-    /// Stores the current keys before a key query is answered, so that they survive a restart.
+    /// Stores the current keys, so that they survive a restart. The `serf keys` query `id`, which has changed them, is
+    /// answered only afterwards.
     pub(crate) fn store_keys(&mut self, now: Instant, id: QueryId) {
         let keys = self.membership.keys();
         if *keys == self.key_source.stored {
+            // There is nothing to store. `Ok` carries a remark for the operator, which is empty here.
             return self.membership.handle_keys_stored(now, id, Ok(""));
         }
         if let Some(path) = self.key_source.file.clone() {
@@ -96,6 +101,7 @@ impl Agent {
             }
             Err(why) => self.emit(event_text::keys_not_stored(now, why)),
         }
+        // Answer the query with the warning, which may be empty, or with the error.
         let answer = result.map(Option::unwrap_or_default);
         let answer = answer.map_err(|why| format!("in use, but not stored: {why}"));
         let cut = |text| cut(text, REASON_MAX);
@@ -104,8 +110,10 @@ impl Agent {
     }
 }
 
+/// The note on a reload that would bring back older keys.
 const KEYS_NOT_STORED: &str = "the keys set by `serf keys` stay in use: they could not be stored, and the \
      configured keys are older; write them into the configuration, or make the key file writable \
      and repeat the last `serf keys`";
+/// The note on a reload that adds the first key or removes the last one.
 const FIRST_OR_LAST_KEY: &str = "turning encryption on or off takes a restart of all nodes: nodes with and without \
      keys cannot talk to each other";

@@ -2,6 +2,8 @@
 //!
 //! Several maintenances can cover one app, and each must be ended where it was set. So after `maint off`, the reply says
 //! if the app is still in maintenance, and how to end that.
+//!
+//! A *scope* is what a command applies to. Without a `node` it means this node, and without an `app` all apps.
 
 use crate::agent::Agent;
 use crate::agent::logging::event_text;
@@ -42,7 +44,7 @@ impl Agent {
         Some(format!("{} in maintenance, set on that node: end it at {}", subject(scope), member.name))
     }
 
-    /// The text for the case that yet another node announces a maintenance for the server in `scope`.
+    /// The text for the case that a node other than this one has set a maintenance for the server in `scope`.
     fn maint_set_on_third_node(&self, scope: Scope<'_>) -> Option<String> {
         let node = scope.node.unwrap_or(&self.identity.node);
         let announced = maint_elsewhere(&self.membership, node);
@@ -50,6 +52,8 @@ impl Agent {
         let mut by_others = announced.iter().filter(|maint| *maint.held_by != *self.identity.node);
         let maint = by_others.find(|maint| scope.app.is_none_or(|app| view::lists_app(&maint.apps, app)))?;
 
+        // `maint.apps` is a list of apps, or `*` for all. If the operator has asked about all and it covers only some,
+        // name those.
         let what = match &*maint.apps {
             apps if scope.app.is_none() && apps != "*" => format!("{} at {node} is", visible(apps)),
             _ => subject(scope),

@@ -14,19 +14,25 @@ use crate::tags::Name;
 use crate::text::{duration, typed};
 use crate::time::Instant;
 
+/// The arguments of `maint on` or `maint off`.
 pub struct MaintRequest<'a> {
+    /// The node and the app. `None` means this node, or all apps.
     pub scope: Scope<'a>,
+    /// How long the maintenance lasts.
     pub time: Duration,
     pub reason: &'a str,
+    /// The operator who asks.
     pub by: &'a str,
 }
 
 impl Agent {
+    /// Handles `maint on`, and returns the reply.
     pub(super) fn begin_maint(&mut self, now: Instant, asked: &MaintRequest) -> Result<String> {
         let MaintRequest { scope, time, .. } = *asked;
         self.check_scope(scope)?;
         let entry = self.new_maint(now, asked);
         let entry = Override { node: scope.node.map(Into::into), app: scope.app.map(Into::into), ..entry };
+        // `None` also withdraws this node's claim to a turn, if it has one.
         self.set_overrides(core::slice::from_ref(&entry), None)?;
         self.emit(event_text::maint_on(now, &entry, &self.identity.node));
         self.apply_overrides(now);
@@ -46,8 +52,8 @@ impl Agent {
         Ok(message)
     }
 
-    /// Ends the maintenance in the request's scope. With `exact`, it ends only the override with exactly that scope,
-    /// not all of the node's.
+    /// Handles `maint off`, and returns the reply. A request that names no app also ends the maintenances of the node's
+    /// single apps, unless `exact` is set.
     pub(super) fn end_maint(&mut self, now: Instant, asked: &MaintRequest, exact: bool) -> Result<String> {
         let scope = asked.scope;
         let ended = self.operator.overrides.end_maint(scope, exact);
@@ -89,6 +95,7 @@ impl Agent {
         }
     }
 
+    /// Builds the override for the request, but for all apps of this node. The caller sets its scope.
     pub(super) fn new_maint(&self, now: Instant, asked: &MaintRequest) -> Override {
         let entry = self.new_override(now, AppState::Maint, Some(asked.time), asked.by);
         Override { reason: asked.reason.into(), ..entry }

@@ -34,18 +34,21 @@ type Result<T> = core::result::Result<T, String>;
 #[derive(Default)]
 pub struct Operator {
     pub overrides: Overrides,
+    /// Since when each server has been failed, down or in maintenance. Turns wait for such a server.
     pub out_since: out::OutSince,
     /// Clients of `events --follow`.
     pub followers: Vec<ClientId>,
     /// Clients that wait for the end of the shutdown.
     pub awaiting_exit: Vec<ClientId>,
+    /// The `ping` and `join` commands that are under way.
     pub pings: pings::OperatorPings,
+    /// The `test-handler` command that is under way.
     pub test: Option<test_handler::HandlerTest>,
     /// Set while `log-level` overrides the configured level.
     pub level_changed: bool,
     /// Set once `picored restart` was accepted.
     pub asked_for_restart: bool,
-    /// Explains which tags did not fit into the metadata.
+    /// The message for `status` if this node's tags are too long to reach every member.
     pub tags_problem: Option<String>,
     /// The resident memory, as the driver last reported it.
     pub rss_kib: u64,

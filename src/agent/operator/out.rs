@@ -20,13 +20,16 @@ pub type OutSince = Vec<(Rc<str>, Instant)>;
 /// Why a server is out. A later variant takes precedence.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Out<'a> {
-    /// An app has no check result, so the server counts as out only if it was out before.
+    /// A published app has no check result there, as after a restart. The server then counts as out only if it was
+    /// before.
     Unknown,
     /// This app is published by a handler, and is down or unreachable there.
     Down(&'a str),
+    /// Gossip has declared the server failed.
     Failed,
     /// The server has the turn, but no app to put into maintenance.
     Turn,
+    /// This app is in maintenance there.
     Maintenance(&'a str),
 }
 
@@ -49,11 +52,13 @@ impl Agent {
         let before = self.out_since(member);
         match why {
             Out::Unknown => before,
+            // A failed member has been out at least since it was declared failed.
             _ if member.state == State::Dead => Some(before.unwrap_or(now).min(member.since)),
             _ => Some(before.unwrap_or(now)),
         }
     }
 
+    /// Since when `member` has been out, according to the last pass.
     pub(super) fn out_since(&self, member: &Member) -> Option<Instant> {
         let all = &self.operator.out_since;
         Some(all[all.binary_search_by(|(node, _)| node.cmp(&member.name)).ok()?].1)
@@ -63,6 +68,7 @@ impl Agent {
     /// apps and handlers that are unknown here.
     pub(super) fn servers_out(&self) -> Vec<(&Member, Out<'_>)> {
         let published = self.published_apps();
+        // The maintenances that nodes have set for other nodes, each as the name of that node and its list of apps.
         let running = self.membership.members().filter(|member| member.state.is_running());
         let withdrawn: Vec<(&str, &str)> =
             running.flat_map(|member| member.tags().each(Name::Maint)).collect();
@@ -81,7 +87,8 @@ impl Agent {
         apps
     }
 
-    /// Why `member` is out, if it is. `withdrawn` has the name and the value of each `m.NODE` tag.
+    /// Why `member` is out, if it is. `published` names the apps that have a handler. `withdrawn` has the maintenances
+    /// that nodes have set for other nodes, each as the name of that node and its list of apps.
     fn why_out<'a>(
         &self,
         member: &'a Member,
@@ -108,6 +115,7 @@ impl Agent {
             worst = worst.max(Some(why));
         }
 
+        // This tag announces a turn.
         if member.tags().has(Name::Until) {
             worst = worst.max(Some(Out::Turn));
         }

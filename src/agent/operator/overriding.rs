@@ -14,7 +14,8 @@ use crate::text::typed;
 use crate::time::Instant;
 
 impl Agent {
-    /// Builds an override for all apps of this node. The caller narrows it down.
+    /// Builds an override for all apps of this node, which lasts for `time` and names the operator `by`. The caller
+    /// sets a narrower scope.
     pub(super) fn new_override(
         &self,
         now: Instant,
@@ -28,7 +29,8 @@ impl Agent {
         Override { node: None, app: None, state, until, at, by, reason, turn: None }
     }
 
-    /// Adds the overrides and replaces the claim, if the list has room for them.
+    /// Adds the overrides, and replaces the *claim*, by which this node announces that it wants a turn. If the list has
+    /// no room for all of them, it fails and changes nothing.
     pub(super) fn set_overrides(&mut self, entries: &[Override], claim: Option<Claim>) -> Result<()> {
         let mut overrides = self.operator.overrides.clone();
         overrides.claim = claim;
@@ -55,7 +57,8 @@ impl Agent {
         self.drain_checks();
     }
 
-    /// Ends the overrides whose time is up, and likewise the claim, the reservation and the lease of a turn.
+    /// Ends the overrides whose time is up. Three things that belong to a turn expire here too: the claim to it, the
+    /// reservation of this server's place in DNS, and the lease that its `maint run` keeps renewing.
     pub(crate) fn expire_overrides(&mut self, now: Instant) {
         let overrides = &mut self.operator.overrides;
         if overrides.claim.as_ref().is_some_and(|claim| claim.until <= now) {
@@ -80,6 +83,7 @@ impl Agent {
     /// Drops the overrides of apps that this node no longer serves, because they would linger without a purpose.
     pub(crate) fn drop_orphaned_overrides(&mut self, now: Instant) {
         let serves = |name: &str| self.apps.iter().any(|own| own.name() == name && own.checks.has_instance());
+        // An orphan applies to this node, and names an app that the node does not serve.
         let is_orphan = |entry: &Override| entry.node.is_none() && !entry.app.as_deref().is_none_or(serves);
         for entry in self.operator.overrides.remove(&is_orphan) {
             self.emit(event_text::override_dropped(now, &entry, &self.identity.node));

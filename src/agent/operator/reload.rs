@@ -17,9 +17,11 @@ use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
 use crate::{delivery, safety};
 
-/// The settings that can change at run time, and the names of those that differ.
+/// The settings that can change at run time, and the names of those that differ. The agent's `Config` explains the
+/// fields that it has too.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reload {
+    /// The settings of gossip that can change without a restart.
     pub membership: Changeable,
     pub keys: KeyRing,
     pub keys_file: Option<Box<str>>,
@@ -61,11 +63,13 @@ impl Agent {
         self.after_input(now);
     }
 
+    /// Puts the new settings into effect, and returns the report for the operator.
     fn apply_reload(&mut self, now: Instant, reload: Reload) -> Reloaded {
         let Reload { membership, keys, keys_file, tags, publish, apps, handlers, .. } = reload;
         let (changed, at_restart) = (reload.changed, reload.at_restart);
         let mut reloaded = Reloaded { changed, at_restart, notes: reload.notes };
 
+        // The cluster and this node.
         self.reload_keys(now, KeySource { file: keys_file, stored: keys }, &mut reloaded);
         self.rules.config = reload.safety;
         self.rules.expected = membership.members.clone();
@@ -73,13 +77,17 @@ impl Agent {
         self.identity.tags = tags;
         self.identity.publish = publish;
         self.identity.setup = reload.setup;
+        // The apps. The web server's files may have changed with them, so test the hand-over again.
         self.reload_apps(now, apps);
         self.hand_over.test_soon(now);
+        // Write the status page with its new settings soon.
         self.history.page = reload.status_page;
         self.hurry_history(now);
+        // The handlers.
         self.delivery.reconfigure(&handlers, now);
         reloaded.notes.append(&mut self.notes_on_changed_handlers());
 
+        // What operators have set: drop the overrides of apps that are gone, and return to the configured log level.
         self.drop_orphaned_overrides(now);
         self.apply_overrides(now);
         if self.operator.level_changed {
@@ -107,6 +115,7 @@ impl Agent {
             };
             self.apps.push(own);
         }
+        // The remaining apps are no longer configured. Take their checks away, which aborts those that are running.
         for mut own in old {
             own.checks.reconfigure(own.checks.config().unserved(), &mut self.rng, now);
             self.removed_apps.push(own);
@@ -114,7 +123,8 @@ impl Agent {
         self.drain_checks();
     }
 
-    /// Tells the operator when the handlers' new settings take effect. More than three notes are shortened to two.
+    /// The notes that tell the operator when each changed handler's settings take effect. If there are more than three,
+    /// only the first is kept, and a second note counts the others.
     fn notes_on_changed_handlers(&self) -> Vec<String> {
         let changed = self.delivery.jobs().filter(|(config, job)| job.has_new_settings(config));
         let mut notes: Vec<String> = changed.map(|(config, _)| new_settings_note(config)).collect();
@@ -129,12 +139,13 @@ impl Agent {
     }
 }
 
+/// Gives an existing app its new settings.
 fn reconfigure_app(now: Instant, own: &mut OwnApp, config: AppConfig, rng: &mut Rng) {
     // Leave unchanged checks alone, because reconfiguring gives the app its time to come up (`grace`) again.
     if *own.checks.config() != config.check {
         own.checks.reconfigure(config.check, rng, now);
-        // New checks may end a flaky app's failures, but not an overload. So an app that was kept in DNS despite its
-        // failures stays so.
+        // New checks start without the old ones' failures, because those may have been the checks' own fault. But an
+        // overload goes on. So if the app is kept in DNS despite its failures, the new checks begin with that strain.
         if own.standing.despite_failures.is_in() {
             own.checks.resume(now, Strain::Kept);
         }

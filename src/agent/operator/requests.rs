@@ -17,6 +17,7 @@ use crate::delivery::test_run::TestRequest;
 use crate::time::Instant;
 
 impl Agent {
+    /// Parses and answers one line from a client. `uid` is the client's user, if the kernel has reported it.
     pub(crate) fn answer(&mut self, now: Instant, client: ClientId, uid: Option<u32>, line: &[u8]) {
         if let Err(error) = Request::parse(line).and_then(|request| self.dispatch(now, client, uid, request))
         {
@@ -41,6 +42,7 @@ impl Agent {
                 self.reply_when_stored(now, client, message);
             }
             Request::Maint { to, exact, app, node, for_secs, reason, by } => {
+                // In a scope, this node is `None`, even if the operator has named it.
                 let node = node.as_deref().filter(|node| **node != *self.identity.node);
                 let asked = MaintRequest {
                     scope: Scope { node, app: app.as_deref() },
@@ -55,7 +57,7 @@ impl Agent {
                 self.reply_when_stored(now, client, message);
             }
 
-            // This server's turn in a rolling maintenance.
+            // This server's turn in a rolling maintenance. `TurnRequest` explains the fields of `TakeTurn`.
             Request::TakeTurn { app, for_secs, reason, by, run, skip, force, release, quick } => {
                 let maint = MaintRequest {
                     scope: Scope { node: None, app: app.as_deref() },
@@ -66,6 +68,8 @@ impl Agent {
                 let skip = &skip.unwrap_or_default();
                 self.answer_turn(now, client, &TurnRequest { maint, run, skip, force, release, quick })?;
             }
+            // `maint run` renews its *lease* on the turn for `secs`. `lapse` says what happens if it fails to renew it
+            // again.
             Request::KeepTurn { run, app, secs, lapse, serves } => {
                 let until = now + Duration::from_secs(secs.min(control::MAINT_SECS));
                 let kept = self.keep_turn(now, Lease { run, app: app.map(Into::into), until, lapse }, serves);
@@ -75,6 +79,7 @@ impl Agent {
                 self.cancel_turn(now, app.as_deref());
                 self.reply_when_stored(now, client, "cancelled".into());
             }
+            // The turn's command has ended. A `reason` means that it has failed.
             Request::EndTurn { app, reason } => {
                 self.end_work(now, app.as_deref(), reason.as_deref());
                 self.reply_when_stored(now, client, "noted".into());
@@ -127,6 +132,7 @@ impl Agent {
                 let message = self.declare_caught_up()?;
                 self.reply_when_stored(now, client, message);
             }
+            // A step of copying the data to a standby. The meaning of `text`, `term` and `number` depends on the step.
             Request::Copy { app, step, text, term, number } => {
                 let step = CopyStep::from_fields(step, text.as_deref(), term, number);
                 self.take_copy_step(now, client, &app, step)?;
@@ -135,6 +141,7 @@ impl Agent {
         Ok(())
     }
 
+    /// Sends a client the last line of its reply, which closes the connection.
     pub(crate) fn reply(&mut self, client: ClientId, line: String) {
         self.actions.push_back(Action::Reply { client, line, last: true });
     }

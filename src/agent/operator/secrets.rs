@@ -8,8 +8,8 @@ use crate::delivery::inputs::env_file::Variables;
 use crate::time::Instant;
 
 impl Agent {
-    /// Takes the current content of a handler's secrets file. A change acts like a reload, so a handler that gave up
-    /// over a revoked secret tries again.
+    /// Takes the current content of a handler's secrets file. A change acts like a reload. So a handler that has given
+    /// up, for example because its token was revoked, tries again.
     pub fn handle_secrets(&mut self, now: Instant, handler: &str, variables: &Variables) {
         self.before_input(now);
         let mut configs: Vec<delivery::Config> = self.delivery.configs().cloned().collect();
@@ -30,7 +30,7 @@ impl Agent {
     }
 }
 
-/// Returns true if the environment changed.
+/// Puts the secrets into the handler's environment. Returns whether that has changed it.
 fn replace_secrets(config: &mut delivery::Config, variables: &Variables) -> bool {
     let before = config.env.clone();
     config.set_secrets(variables);

@@ -6,6 +6,7 @@ use crate::delivery::{HandlerStatus, Phase, Place, Waiting};
 
 const GAVE_UP: &str = "does not run: it gave up here; fix the cause, then run `picored reload`";
 
+/// Whether a job runs on this node, and the sentence that says so.
 pub(super) struct SyncOutcome {
     pub runs_here: bool,
     pub text: String,
@@ -14,6 +15,7 @@ pub(super) struct SyncOutcome {
 /// A job's state before `sync` changed it.
 pub(super) struct JobBeforeSync {
     is_running: bool,
+    /// The node that was the job's runner.
     pub runner: Option<Box<str>>,
 }
 
@@ -24,7 +26,8 @@ impl JobBeforeSync {
 }
 
 impl Agent {
-    /// Describes what the job will do. `has_set` says whether its desired set is known.
+    /// Describes what the job will do, or with `dry_run` what it would do. `has_set` says whether its desired set is
+    /// known.
     pub(super) fn sync_outcome(
         &self,
         job: &HandlerStatus<'_>,
@@ -60,7 +63,7 @@ impl Agent {
         if matches!(job.waiting, Some(Waiting::GaveUp)) {
             return Err(GAVE_UP.into());
         }
-        // The request stays pending for a while.
+        // A real `sync` stays in effect for ten minutes, so the job still runs if the obstacle goes away.
         let later = if dry_run { "" } else { " (it will run if this clears within 10 min)" };
         self.rules.may_act.as_ref().map_err(|reason| format!("does not run: {reason}{later}"))?;
         if !has_set {
@@ -74,6 +77,7 @@ impl Agent {
     }
 }
 
+/// The sentence after a real `sync`. `other_runner` is set if another node was the runner.
 fn when_it_runs(job: &HandlerStatus<'_>, other_runner: Option<&str>) -> String {
     if let Some(waiting) = job.waiting {
         format!("runs here after a wait: {waiting}")
@@ -86,6 +90,7 @@ fn when_it_runs(job: &HandlerStatus<'_>, other_runner: Option<&str>) -> String {
     }
 }
 
+/// The sentence for a dry run. A real `sync` skips some waits, such as that before a job's first run.
 fn when_it_would_run(job: &HandlerStatus<'_>) -> String {
     match job.waiting {
         Some(Waiting::FirstRun(wait)) => format!("would run here despite this: {wait}"),

@@ -18,7 +18,8 @@ pub struct HandlerTest {
 }
 
 impl Agent {
-    /// Starts the dry run. If `program` is given, it is refused unless the handler runs that program.
+    /// Starts the dry run. If the client names the `program` that it expects, the test is refused unless the handler
+    /// runs that program. They differ if the configuration file was edited and not reloaded.
     pub(crate) fn start_test(
         &mut self,
         now: Instant,
@@ -51,7 +52,9 @@ impl Agent {
         Ok(())
     }
 
+    /// The run's input as the operator sees it, with the secrets masked.
     fn describe(&self, run: &Run) -> TestResult {
+        // The names of the variables that come from the handler's secrets file.
         let configs = self.delivery.configs().filter(|config| config.name == run.handler);
         let secrets = env_file::set(&mut configs.flat_map(|config| &config.secrets).map(|name| &**name));
         let shown = |name: &str, value: &str| match secrets.contains(name) || is_secret(name) {
@@ -68,6 +71,7 @@ impl Agent {
         }
     }
 
+    /// Takes the end of the test's run, and sends the result to the client.
     pub(crate) fn end_test(&mut self, now: Instant, test: HandlerTest, exit: &Exit, output: &[u8]) {
         let Some(end) = self.delivery.end_test(test.id, exit, output) else { return };
         self.emit(run_text::test_ended(now, &test.result.handler, exit));
@@ -75,6 +79,7 @@ impl Agent {
             output: end.output,
             exit: exit.to_string(),
             succeeded: end.ok,
+            // What this exit would mean for a real run.
             meaning: end.consequence.into(),
             took_ms: u64::try_from(now.since(end.started).as_millis()).unwrap_or(u64::MAX),
             ..test.result

@@ -23,25 +23,31 @@ const CHECK_AFTER: Duration = Duration::from_secs(2);
 const CHECK_SPACING: Duration = Duration::from_millis(150);
 
 impl Agent {
-    /// Renews the lease of `maint run`. `serves` is false once the command is about to begin, so that a primary must stop
-    /// serving.
+    /// Renews the lease of `maint run`. Returns whether that run still has the turn, and why the site needs this
+    /// server, if it does.
+    ///
+    /// A primary that has left DNS for its turn goes on serving the standby's visitors at first. `serves` is false once
+    /// the command is about to begin, which ends that.
     pub(super) fn keep_turn(&mut self, now: Instant, lease: Lease, serves: bool) -> TurnKept {
         let overrides = &mut self.operator.overrides;
+        // Another `maint run` has the turn.
         if overrides.lease.as_ref().is_some_and(|current| current.run != lease.run) {
             return TurnKept { is_held: false, needed: None };
         }
 
+        // The stage in which the turn is saved depends on the lapse.
         if overrides.lease.as_ref().is_none_or(|current| current.lapse != lease.lapse) {
             self.state_file.note_change();
         }
 
         // The command has ended. Run the checks soon, so that the server does not stay out until their next regular time.
         if lease.lapse == Lapse::Return {
-            for (own, count) in self.apps.iter_mut().zip(0..) {
-                own.checks.run_checks_by(now + CHECK_AFTER + CHECK_SPACING * count);
+            for (own, position) in self.apps.iter_mut().zip(0..) {
+                own.checks.run_checks_by(now + CHECK_AFTER + CHECK_SPACING * position);
             }
         }
 
+        // Extend the reservation with the lease. Once the server stops serving, it only announces that it will return.
         if let Some(reservation) = &mut overrides.reservation {
             reservation.until = lease.until + RESERVATION_TIME;
             if reservation.how == KeptPlace::Serves && !serves {
@@ -53,8 +59,8 @@ impl Agent {
         let mut is_held = false;
         for entry in overrides.of_turn(lease.app.as_deref()) {
             is_held = true;
-            // A daemon that starts during a turn assumes a reboot, and would end the turn once the app is up. But `maint
-            // run` is still at work, so there was no reboot.
+            // A daemon that starts during a turn assumes a reboot, and would end the turn once the app is up. But this
+            // `maint run` is still at work, so there was no reboot.
             if lease.lapse != Lapse::Nothing {
                 entry.change_stage(TurnStage::without_reboot);
             }
@@ -72,11 +78,13 @@ impl Agent {
         }
         let Some(lease) = self.operator.overrides.lease.take() else { return };
 
+        // What the tags say about a reservation depends on whether there is a lease.
         self.needs_pass |= self.operator.overrides.reservation.is_some();
         let app = lease.app.as_deref();
         match lease.lapse {
             Lapse::Cancel => self.cancel_turn(now, app),
             Lapse::Fail => self.end_work(now, app, Some("maint run was killed, so its result is unknown")),
+            // No failure is known, so each app returns as soon as it is up.
             Lapse::Return => self.end_work(now, app, None),
             Lapse::Nothing => {}
         }
@@ -105,6 +113,8 @@ impl Agent {
 
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             let me = &self.identity.node;
+            // Without a shared job, there is no published set to wait for. `certain` means that DNS is known to match
+            // the record.
             let is_published = own
                 .shared_record(&self.delivery)
                 .is_none_or(|record| record.certain && has_node(record.addresses(), me));
@@ -130,7 +140,11 @@ impl Agent {
                 self.emit(event_text::maint_on(now, &entry, &self.identity.node));
             } else {
                 for own in self.apps.iter_mut().filter(|own| entry.is_turn_of(Some(own.name()))) {
-                    own.checks.forget_failures(now, !entry.was(StateBefore::Down));
+                    // The command may have repaired the app, so its earlier failures are forgotten. Unless the app was
+                    // down before the turn, its checks count as having passed since the command, which also ends its
+                    // hold.
+                    let is_tested = !entry.was(StateBefore::Down);
+                    own.checks.forget_failures(now, is_tested);
                 }
                 entry.change_stage(|_| TurnStage::Checking);
             }

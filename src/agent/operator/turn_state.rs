@@ -1,12 +1,12 @@
-//! The state of one app's turn.
+//! The state of one app's turn, and the reservation that keeps this server's place in DNS meanwhile.
 
 use core::time::Duration;
 
 use crate::safety::ranking::tags::KeptPlace;
 use crate::time::Instant;
 
-/// How long a [`Reservation`] lasts. That is enough for a reboot and the checks. After a longer absence, the standby
-/// has the newer data.
+/// How long a [`Reservation`] lasts. That is enough for a reboot and the checks. After a longer absence, the server
+/// that has stood in has the newer data.
 pub const RESERVATION_TIME: Duration = Duration::from_secs(600);
 
 /// Keeps this server's place in DNS during its turn, for the apps whose only published server it was when the turn
@@ -14,10 +14,12 @@ pub const RESERVATION_TIME: Duration = Duration::from_secs(600);
 #[derive(Clone, Debug)]
 pub struct Reservation {
     pub apps: Vec<Box<str>>,
+    /// Whether the server stays in DNS, serves until its command begins, or only returns afterwards.
     pub how: KeptPlace,
     pub until: Instant,
 }
 
+/// The turn of one app on this server.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Turn {
     pub work: Work,
@@ -48,6 +50,7 @@ pub enum StateBefore {
     Needed,
 }
 
+/// How far the turn has come.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum TurnStage {
     /// The work is under way.
@@ -75,10 +78,12 @@ impl TurnStage {
         matches!(self, Self::Failed | Self::Rechecking)
     }
 
+    /// Whether the turn ends as soon as the app is up.
     pub fn awaits_checks(self) -> bool {
         matches!(self, Self::Checking | Self::Rechecking)
     }
 
+    /// The stage after picored has started again, which it takes for a reboot.
     pub fn after_reboot(self) -> Self {
         if self.has_failed() { Self::Rechecking } else { Self::Checking }
     }

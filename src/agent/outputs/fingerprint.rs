@@ -1,7 +1,8 @@
 //! The tag `t.file`: short hashes of the settings that decide what is published, so that nodes notice a file that differs.
 //!
-//! Its words are `h/HANDLER/HASH`, `n/HANDLER/HASH` and `a/APP/HASH`. Other versions compare them, so what goes into a hash
-//! must never change. No secret goes into one.
+//! The tag is a list of words: `h/HANDLER/HASH` for a shared handler, `n/HANDLER/HASH` for its DNS names, and
+//! `a/APP/HASH` for an app. Other versions compare them, so what goes into a hash must never change. No secret goes
+//! into one.
 
 use core::net::Ipv4Addr;
 
@@ -17,8 +18,11 @@ names! {
     /// What a hash covers.
     #[derive(PartialOrd, Ord)]
     pub enum HashedPart {
+        /// A handler's program, mode and apps.
         Handler = "h",
+        /// The DNS names that a handler writes.
         DnsNames = "n",
+        /// The settings that decide which of an app's servers are published.
         Policy = "a",
     }
 }
@@ -28,12 +32,13 @@ pub struct SettingDifference<'a> {
     pub part: HashedPart,
     /// The handler or the app.
     pub name: &'a str,
+    /// The nodes that differ.
     pub nodes: Vec<&'a str>,
     /// One of the nodes that have the most common settings.
     pub other: &'a str,
 }
 
-/// The value of this node's tag. It is empty if nothing is published for the cluster.
+/// The value of this node's tag. It is empty if the node has no shared job and no app with backups.
 pub fn tag(apps: &[OwnApp], delivery: &Delivery) -> String {
     let mut words = String::new();
     let mut add = |part: HashedPart, name: &str, text: String| {
@@ -57,10 +62,12 @@ pub fn tag(apps: &[OwnApp], delivery: &Delivery) -> String {
             add(HashedPart::Policy, name, policy(&own.policy));
         }
     }
+    // Remove the last space.
     words.pop();
     words
 }
 
+/// A hash of 16 bits.
 fn short_hash(text: &str) -> u32 {
     let hash = Fnv::start().write(text.as_bytes()).hash();
     (hash ^ (hash >> 16)) & 0xffff
@@ -68,19 +75,21 @@ fn short_hash(text: &str) -> u32 {
 
 /// Whether the member writes this handler's DNS names with a handler of another name.
 pub fn has_names_of(member: &Member, config: &Config) -> bool {
+    // The text begins with `;` if the handler has no `DNS_NAME`.
     let Some(names) = dns_names(config).filter(|names| !names.starts_with(';')) else { return false };
     let hash = format!("{:x}", short_hash(&names));
 
     member.tags().get(Name::Fingerprint).unwrap_or_default().split(' ').any(|word| {
         let mut fields = word.split('/');
+        // Look for a word `n/HANDLER/HASH` with another handler and the same hash.
         fields.next() == Some(HashedPart::DnsNames.as_str())
             && fields.next() != Some(&config.name)
             && fields.next() == Some(&hash)
     })
 }
 
-/// The handler's `DNS_NAME`, `DNS_ZONE` and `DNS_TYPES` in a normal form. `None` if one of them is in `env_file`, whose
-/// values are secrets.
+/// The handler's `DNS_NAME`, `DNS_ZONE` and `DNS_TYPES`, each followed by `;`. The words of each are sorted, in lower
+/// case and without a final dot. `None` if one of the three is in `env_file`, whose values are secrets.
 fn dns_names(config: &Config) -> Option<String> {
     let mut text = String::new();
     for (variable, default) in [("DNS_NAME", ""), ("DNS_ZONE", ""), ("DNS_TYPES", "A AAAA")] {
@@ -96,6 +105,7 @@ fn dns_names(config: &Config) -> Option<String> {
     Some(text)
 }
 
+/// The text that is hashed for an app's settings.
 fn policy(policy: &AppPolicy) -> String {
     let min_up = match policy.min_up {
         MinUp::Count(count) => count.to_string(),
@@ -108,12 +118,14 @@ fn policy(policy: &AppPolicy) -> String {
         AllDown::Empty => "empty".into(),
         AllDown::Fallback(addrs) => addrs.iter().map(|addr| format!("{addr} ")).collect::<String>(),
     };
-    // The path of a request may hold a token.
+    // Only the port of `verify` is hashed, because the path of its request may hold a token. Any address will do to get
+    // the port.
     let verify = policy.verify.as_ref().and_then(|it| it.target(Ipv4Addr::UNSPECIFIED.into()).addr());
     let port = verify.map_or(0, |addr| addr.port());
     let backup = policy.backup.as_ref().map(|it| format!("{} {}", it.publish_max, it.prefer.join(" ")));
     let (hold_up, outside) = (policy.hold_up.as_millis() as u64, policy.outside.is_some_and(|it| it.removes));
     let standby = if policy.has_read_only_standby() { ";read-only" } else { "" };
+    // What is copied to the standbys.
     let copied = policy.copied().join(" ");
     format!("{min_up};{all_down};{port};{hold_up};{outside};{}{standby}{copied}", backup.unwrap_or_default())
 }

@@ -1,7 +1,9 @@
-//! The tags about this node as a whole: which servers it holds out, whether its link or its disk fails, and its set-up.
+//! The tags about this node as a whole: which servers it holds out, whether its link, its disk or the renewal of its
+//! certificates fails, a summary of its configuration file, and when its handlers' settings last changed.
 //!
-//! They are *hints*: short tags that are announced only if there is room. A server is *held out* if it is up again but the
-//! hold keeps it out of DNS. It cannot see its own absences, so it learns that from the runner's tag.
+//! They are *hints*: short tags that are announced only if there is room. A server is *held out* if it is up again but
+//! the hold keeps it out of DNS. A server does not know how often the others have seen it fail, so it learns of its
+//! hold from the runner's tag.
 
 use crate::agent::Agent;
 use crate::safety::ranking::tags::HeldOut;
@@ -11,6 +13,7 @@ use crate::tags::{Entry, Name};
 const HOLDS_MAX: usize = 4;
 
 impl Agent {
+    /// Collects the hints about this node as a whole.
     pub(crate) fn status_hints(&self) -> Vec<Entry> {
         let mut hints = self.hold_hints();
         hints.extend(self.membership.packet_loss().tag().map(|value| Name::PacketLoss.with(value)));
@@ -30,6 +33,7 @@ impl Agent {
                 continue;
             }
             for (address, reason) in &app.overall.held {
+                // `held` also lists the failed servers that a hold keeps in DNS. For those, `by` returns `None`.
                 let Some(hold) = HeldOut::by(reason) else { continue };
                 let (name, value) = hold.entry(&address.node);
                 if hints.len() < HOLDS_MAX && hints.iter().all(|(other, _)| *other != name) {

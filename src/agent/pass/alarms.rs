@@ -1,5 +1,7 @@
 //! Reports three kinds of alarm during a pass. Each has its own state elsewhere, which says when it begins or ends. This
 //! file passes that on to the event handlers (`handle_own_state`) and to the log (`emit`).
+//!
+//! Each of those states returns the start or the end of its alarm once. It `is_news` if it belongs in the log.
 
 use crate::agent::Agent;
 use crate::agent::logging::event_text;
@@ -34,7 +36,8 @@ impl Agent {
         }
     }
 
-    /// Reports that the servers' configuration files differ. Just after its start, a node knows too few servers for that.
+    /// Reports that the servers' configuration files differ. This waits until the node has settled, because it knows
+    /// too few servers just after its start.
     pub(super) fn report_setup(&mut self, now: Instant) {
         if !self.rules.has_settled {
             return;

@@ -13,6 +13,7 @@ use core::net::IpAddr;
 use crate::agent::{Identity, OwnApp};
 use crate::encoding::names::names;
 
+/// Which of its published addresses this machine has, and which it has lost.
 #[derive(Default)]
 pub struct OwnAddresses {
     /// The published addresses that an interface of this machine has or once had.
@@ -28,10 +29,12 @@ struct OwnAddress {
 }
 
 names! {
+    /// Whether an interface of this machine has an address.
     enum Presence {
         Present = "present",
         /// The address was missing in one look-up. The interface may just be restarting.
         Missed = "missed",
+        /// The address was missing in two look-ups in a row, and no probe has found it lost.
         Absent = "absent",
         /// The address is absent, and its last probe has failed.
         Lost = "lost",
@@ -39,6 +42,7 @@ names! {
 }
 
 impl OwnAddresses {
+    /// Reads the pairs of address and presence from the state file, and skips invalid ones.
     pub fn restore(saved: &[(Box<str>, Box<str>)]) -> Self {
         let parse = |(addr, presence): &(Box<str>, Box<str>)| {
             Some(OwnAddress { addr: addr.parse().ok()?, presence: Presence::parse(presence)? })
@@ -46,10 +50,12 @@ impl OwnAddresses {
         Self { seen: saved.iter().filter_map(parse).collect(), lost_gossip: None }
     }
 
+    /// The pairs of address and presence for the state file.
     pub fn saved(&self) -> Vec<(String, &'static str)> {
         self.seen.iter().map(|own| (own.addr.to_string(), own.presence.as_str())).collect()
     }
 
+    /// All addresses that this server has lost.
     pub fn lost(&self) -> impl Iterator<Item = IpAddr> {
         self.seen
             .iter()
@@ -78,6 +84,7 @@ impl Identity {
             return None;
         }
         let configured = self.configured_for(own);
+        // A lost gossip address concerns the app only if the app publishes that address.
         let gossip =
             self.addresses.lost_gossip.filter(|addr| configured.is_empty() || configured.contains(addr));
         gossip.or(self.addresses.lost().find(|&addr| self.watches(own, addr)))
@@ -88,7 +95,9 @@ impl Identity {
         self.lost_by(own).is_some() && self.remaining_for(own).is_empty() && !own.checks.is_forced()
     }
 
-    /// Whether `addr` is watched for the app. The gossip address never is, because `membership/inbound.rs` judges it.
+    /// Whether the loss of `addr` is watched for the app. It must be one of the app's addresses, and the app needs the
+    /// setting `verify`, without which it cannot be probed. The gossip address is never watched here, because
+    /// `membership/inbound.rs` judges it.
     fn watches(&self, own: &OwnApp, addr: IpAddr) -> bool {
         own.checks.has_instance()
             && own.policy.verify.is_some()

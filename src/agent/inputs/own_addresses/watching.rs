@@ -22,12 +22,14 @@ impl Agent {
     pub fn handle_interfaces(&mut self, now: Instant, present: &[IpAddr]) {
         self.before_input(now);
 
+        // Remember each published address when an interface has it for the first time.
         for &addr in present {
             if self.is_watched(addr) && self.identity.addresses.seen.iter().all(|own| own.addr != addr) {
                 self.identity.addresses.seen.push(OwnAddress { addr, presence: Presence::Present });
                 self.state_file.note_change();
             }
         }
+        // Move each missing address one step on.
         for own in &mut self.identity.addresses.seen {
             let presence = match own.presence {
                 _ if present.contains(&own.addr) => Presence::Present,
@@ -44,6 +46,7 @@ impl Agent {
 
     /// Notes whether the gossip address is lost, which can change without any membership event.
     pub(crate) fn review_gossip_address(&mut self) {
+        // The gossip address is *abandoned* if this node has lost it, and no peer was left running that could probe it.
         let lost = self.membership.abandoned_address().map(|addr| addr.ip().to_canonical());
         self.needs_pass |= lost != self.identity.addresses.lost_gossip;
         self.identity.addresses.lost_gossip = lost;
@@ -51,6 +54,7 @@ impl Agent {
 
     /// Judges the absent addresses by their last probes, and returns the probes that are still needed.
     pub(crate) fn review_own_addresses(&mut self) -> Vec<WantedProbe> {
+        // The list is taken out while it is changed, because the loop calls methods of the whole agent.
         let mut addresses = core::mem::take(&mut self.identity.addresses.seen);
         addresses.retain(|own| self.is_watched(own.addr));
 
@@ -61,6 +65,7 @@ impl Agent {
             let probe = self.probe_of_absent(own.addr);
             let presence = match &probe {
                 Some(probe) => self.presence_by(&probe.key).unwrap_or(own.presence),
+                // An address that is not probed never counts as lost.
                 None => Presence::Absent,
             };
             self.needs_pass |= presence != own.presence;
@@ -82,18 +87,21 @@ impl Agent {
             return None;
         }
 
+        // The key has the address in place of a node's name.
         let key = ProbeKey::node(&app.name, &outside::subject(addr), Purpose::AbsentAddress);
         ProbeBuilder { own, app, me }.probe(key, self.started, &mut core::iter::once(addr))
     }
 
-    /// What the last probe says about an absent address. A probe that cannot be sent counts as failed, because the
-    /// route may have gone with the address.
+    /// What the last probe says about an absent address, or `None` if no probe has ended yet. If the app answers, the
+    /// address is merely absent. A probe that cannot be sent counts as failed, because the route may have gone with the
+    /// address.
     fn presence_by(&self, probe: &ProbeKey) -> Option<Presence> {
         let probes = &self.rules.probes;
         let answers = probes.unsendable_at(probe).is_none() && probes.last(probe)?.answered;
         Some(if answers { Presence::Absent } else { Presence::Lost })
     }
 
+    /// Whether the loss of `addr` is watched for any app.
     fn is_watched(&self, addr: IpAddr) -> bool {
         self.apps.iter().any(|own| self.identity.watches(own, addr))
     }

@@ -13,6 +13,7 @@ use crate::time::Instant;
 impl Agent {
     /// Forwards the checks' actions to the driver, and sets `needs_pass` if an app changed.
     pub(crate) fn drain_checks(&mut self) {
+        // `removed_apps` are those that a reload has removed while their check programs were still running.
         for own in self.apps.iter_mut().chain(&mut self.removed_apps) {
             let app = own.number;
             while let Some(action) = own.checks.poll_action() {
@@ -49,8 +50,9 @@ impl Agent {
                 let mut apps = self.apps.iter_mut().chain(&mut self.removed_apps);
                 if let Some(own) = apps.find(|own| own.number == app) {
                     let outcome = match outcome {
-                        // The check could not be started. With `verify`, other nodes then probe the app in its place.
-                        // Without it, none can.
+                        // The check could not be started for lack of resources. With the setting `verify`,
+                        // `NoResources` makes other nodes probe the app instead. Without that setting they cannot, so
+                        // it becomes `NotTried`, which fails the check.
                         Outcome::NoResources(why) if own.policy.verify.is_none() => Outcome::NotTried(why),
                         outcome => outcome,
                     };
@@ -63,7 +65,8 @@ impl Agent {
         }
     }
 
-    /// Logs what the tests of the apps' DNS names have found, and raises the events.
+    /// Logs a change in whether the web server has a good certificate for each of an app's DNS names, and tells the
+    /// event handlers.
     pub(crate) fn report_names(&mut self, now: Instant) {
         for index in 0..self.apps.len() {
             let own = &mut self.apps[index];
@@ -85,6 +88,7 @@ impl Agent {
         }
     }
 
+    /// The settings of the apps that are in effect.
     pub fn app_configs(&self) -> Vec<AppConfig> {
         let config = |own: &OwnApp| AppConfig {
             check: own.checks.config().clone(),

@@ -28,10 +28,12 @@ use crate::safety::ranking::steadiness::LastFailure;
 use crate::safety::role::Role;
 use crate::time::Instant;
 
+/// One app of the configuration. It also exists on a node that does not serve the app.
 pub struct OwnApp {
     // The settings.
     /// Identifies the app in attempts. It is never reused, even after a reload.
     pub number: usize,
+    /// The settings that decide which of the app's servers are published.
     pub policy: safety::AppPolicy,
     /// The addresses to publish for this app. If empty, those of the node are used.
     pub publish: Vec<IpAddr>,
@@ -41,10 +43,13 @@ pub struct OwnApp {
     pub checks: App,
     /// The results of the checks as they were last seen, to detect changes.
     last_results: CheckResults,
-    /// The state that decides whether this server announces the app as `up`.
+    /// Decides whether this server announces the app as `up`. That can differ from the checks: an old copy is out
+    /// although they pass, and in an overload a server stays in although some fail.
     pub standing: Standing,
+    /// The announced state and its cause, as they were last derived from `standing`.
     last_review: LastReview,
-    /// The number that orders this server among the backups. The lowest has gone longest without a failure.
+    /// The number of this server's last failure. If `publish_max` keeps some servers in reserve as *backups*, the one
+    /// with the lowest number has gone longest without a failure, and is preferred.
     pub last_failure: LastFailure,
     /// Which release and content of the site this server has, and whether that is an old copy.
     pub site_version: OwnCopy,
@@ -52,7 +57,7 @@ pub struct OwnApp {
     pub copy_advice: Option<&'static str>,
 
     // The app's other servers, and its addresses in DNS.
-    /// The ranking's memory of the app's other servers.
+    /// What the rules that choose the published servers remember about the app's other servers.
     pub memory: Memory,
     /// What this node has found as an observer of other servers.
     pub observer: Observer,
@@ -74,6 +79,7 @@ pub struct OwnApp {
     // Reports.
     /// The result of the last test of the hand-over.
     pub hand_over: OwnHandOver,
+    /// The part of the app's history of uptime that is still going on.
     pub history: AppHistory,
     /// The decisions that the log has last reported.
     pub logged: Logged,
@@ -89,13 +95,14 @@ struct LastReview {
     state: AppState,
     /// When `state` last changed.
     since: Instant,
-    /// Why the instance is out although its checks pass, or what is wrong with it although it stays in.
+    /// Why `state` differs from the checks: the instance is out although they pass, or stays in although some fail.
     cause: Option<Box<str>>,
-    /// The trend of the checks. `cause` is worded again when it changes.
+    /// Whether the checks pass, fail or alternate right now. `cause` gets a new text when this changes.
     trend: Trend,
 }
 
 impl OwnApp {
+    /// `rng` spreads the times of the first checks.
     pub fn new(number: usize, config: AppConfig, rng: &mut Rng, now: Instant) -> Self {
         let checks = App::new(config.check, rng, now);
         Self {
@@ -134,7 +141,8 @@ impl OwnApp {
         &self.checks.config().name
     }
 
-    /// The addresses that any handler may have published. An app without handlers pretends that its decisions take effect.
+    /// The addresses that any handler may have published, or `None` if they are unknown. For an app without handlers,
+    /// the last desired set counts as published.
     pub fn published(&self, delivery: &Delivery) -> Option<safety::Addresses> {
         let mut jobs = delivery.jobs_of(self.name()).peekable();
         if jobs.peek().is_none() {
@@ -164,9 +172,12 @@ struct CheckResults {
     findings: Findings,
     /// Set if the checks cannot even be started.
     is_untried: bool,
+    /// Set if a check is down because of the status or the body that it gets.
     answers_wrongly: bool,
     certificate: Option<Expiry>,
+    /// What the setting `version` has read, which identifies the content of the site.
     version: Reading,
+    /// Whether the web server has a good certificate for each of the app's DNS names.
     names: names::Verdict,
 }
 

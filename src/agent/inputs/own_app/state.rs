@@ -20,8 +20,10 @@ impl OwnApp {
         self.standing.situation = situation;
         self.standing.review(now, &mut self.checks, self.site_version.state.has_missed_release());
 
-        // The text has the share of failures, which keeps changing. Keep the old text, so that the tag stays the same.
-        let trend = self.checks.findings().trend;
+        // Update the text of the cause. The text of a kept app has its share of failures, which keeps changing. So the
+        // old text stays while the app remains kept and its checks have the same trend. Otherwise the tag would change
+        // all the time.
+        let trend = self.checks.findings().trend; // Whether the checks pass, fail or alternate right now.
         let stays_kept = report_before.strain == Some(Strain::Kept) && self.strain() == Some(Strain::Kept);
         if !stays_kept || trend != self.last_review.trend || self.last_review.cause.is_none() {
             self.last_review.cause = self.standing_text(now).map(Into::into);
@@ -55,16 +57,19 @@ impl OwnApp {
         self.standing.report(self.facts())
     }
 
+    /// The strain that this server announces for the app, if any.
     pub fn strain(&self) -> Option<Strain> {
         self.report().strain
     }
 
+    /// The strain for the state file, with which the next process goes on.
     pub fn strain_to_save(&self) -> Option<Strain> {
         self.standing.strain_to_save(self.facts())
     }
 
     /// How this server's version of the site compares with the others'.
     pub fn copy_state(&self) -> CopyState {
+        // The argument says whether the server stays in despite an old copy, because the site needs it.
         self.site_version.shown(self.standing.despite_copy.is_in())
     }
 
@@ -80,6 +85,7 @@ impl OwnApp {
 
     /// Why the local instance is not well. The text stays the same while that lasts.
     pub fn cause<'a>(&'a self, overrides: &'a Overrides) -> Option<&'a str> {
+        // An operator's reason for an override comes first, then the standing's, and then the output of a failed check.
         let cause = match overrides.of_own(self.name()) {
             Some(entry) => &*entry.reason,
             None => self.last_review.cause.as_deref().or(self.checks.failure())?,
@@ -91,6 +97,7 @@ impl OwnApp {
     /// urgent cause, so the old copy is not mentioned while they say that the app is down.
     fn standing_text(&self, now: Instant) -> Option<String> {
         let facts = self.facts();
+        // `follows_checks` is false if an operator has set the app's state.
         if self.standing.is_out_for_copy(facts)
             && facts.checks.state != AppState::Down
             && facts.follows_checks
@@ -100,6 +107,7 @@ impl OwnApp {
         if self.standing.despite_failures.is_in() { self.checks.trouble_text(now) } else { None }
     }
 
+    /// The input of the standing.
     fn facts(&self) -> OwnFacts<'_> {
         OwnFacts::of(&self.checks, self.site_version.state.has_missed_release())
     }

@@ -12,7 +12,9 @@ use crate::time::Instant;
 /// Builds the probes of one app.
 #[derive(Clone, Copy)]
 pub struct ProbeBuilder<'a> {
+    /// This node's settings and state of the app.
     pub own: &'a OwnApp,
+    /// The decision about the app, which lists its instances.
     pub app: &'a AppDecision,
     /// This node.
     pub me: &'a str,
@@ -25,6 +27,7 @@ impl ProbeBuilder<'_> {
         let probe = self.probe(key, instance.since, &mut own_addrs(self.app, instance))?;
         // An untried instance is on a running node that cannot start its checks, so only this probe tests it.
         let is_untried = instance.untried.is_some() && instance.member.is_running();
+        // In an overload, a failed member's probe stands in for its checks too, so it gets the same interval.
         let is_under_load = purpose == Purpose::Failed && self.own.memory.is_overloaded;
         let every = if is_untried || is_under_load { UNTRIED_EVERY } else { probe.every };
         (!probe.targets.is_empty()).then_some(WantedProbe { every, ..probe })
@@ -37,7 +40,8 @@ impl ProbeBuilder<'_> {
         self.probe(key, instance.since, &mut core::iter::once(old))
     }
 
-    /// The probe of `addrs`, whose results count from `since`. `None` if the app has no `verify` setting.
+    /// The probe of `addrs`, whose results count from `since`. `None` if the app has no `verify` setting, which says
+    /// what to request.
     pub fn probe(
         self,
         key: ProbeKey,
@@ -47,7 +51,8 @@ impl ProbeBuilder<'_> {
         let Self { own, app, me } = self;
         let verify = own.policy.verify.as_ref()?;
         let targets: Vec<_> = addrs.map(|addr| verify.port_at(addr)).collect();
-        // A suspected or observed server counts as good, but must not be compared with itself.
+        // The probed server may itself be among the healthy ones, for example as a suspect. It must not be compared
+        // with itself.
         let peers =
             healthy_addrs(app, me).map(|addr| verify.port_at(addr)).filter(|peer| !targets.contains(peer));
         let healthy_peers = Vec::from_iter(peers.take(HEALTHY_PEERS_MAX)).into();

@@ -10,6 +10,8 @@ use crate::safety::verify::{ProbeKey, Purpose};
 use crate::time::Instant;
 
 impl Agent {
+    /// Fills in two fields of each decision. `verified` has the probes of the verify rule, which decide whether a
+    /// failed member stays in DNS. `sites` says for the alerts whether each failed member's app has answered.
     pub(super) fn add_probe_results(&mut self, now: Instant) {
         let evidence =
             Evidence { now, me: &self.identity.node, membership: &self.membership, rules: &self.rules };
@@ -25,7 +27,8 @@ impl Agent {
     }
 }
 
-/// The state of the verify rule's probe of a failed member, if the rule probes it.
+/// The state of the verify rule's probe of a failed member, if the rule probes it. It probes only an instance that
+/// `may_still_serve`: one that was neither down nor in maintenance when its checks stopped arriving.
 fn verified(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<Verified> {
     if !instance.may_still_serve() {
         return None;
@@ -40,7 +43,8 @@ fn verified(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<Ve
     })
 }
 
-/// Whether the endpoint of a failed member has answered, if it was probed.
+/// A failed member's name, and whether its app has answered at the public address. If the verify rule has no result,
+/// that of the probe for the alerts counts. `None` if neither has one.
 fn endpoint_answer(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<(Rc<str>, bool)> {
     if !instance.may_still_serve() {
         return None;

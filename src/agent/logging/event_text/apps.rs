@@ -14,7 +14,8 @@ use crate::time::Instant;
 /// The wording for a server that the deadtime rule has found silent.
 pub const SILENT: &str = "the server answers no pings, and nothing answers at its public address";
 
-/// An instance changed its state or has its first check result.
+/// An instance has changed its state, or has its first check result. `forced` is set if an operator has forced the
+/// state, and `why` is the summary of the checks, if that is known.
 pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: TagChange, why: Option<&str>) -> Event {
     let app = event.app.as_deref().unwrap_or_default();
     let state = if event.state == AppState::Maint { "in maintenance" } else { event.state.as_str() };
@@ -60,7 +61,8 @@ pub fn of_own_app(now: Instant, kind: EventKind, app: &str, text: &str) -> Event
     event.with("app", app)
 }
 
-/// The observers cannot reach this node's instance, which `why` describes, or they can again.
+/// The observers cannot reach this node's instance, or they can again. In the first case the state in `event` is
+/// `Down`, and `why` describes what they cannot reach.
 pub fn of_reachability(now: Instant, event: &Occurrence, why: Option<&str>) -> Event {
     let app = event.app.as_deref().unwrap_or_default();
     let (level, text) = match why.filter(|_| event.state == AppState::Down) {

@@ -15,7 +15,9 @@ use crate::time::Instant;
 
 /// How a membership event is logged.
 pub enum LogAs {
+    /// As an event, which `picored events` shows too.
     Event(Event),
+    /// As this text, but only now and then.
     Throttled(Kind, String),
     /// A `join` target that could not be reached. Only its first failure and a different `error` are logged.
     FailedTarget {
@@ -27,7 +29,9 @@ pub enum LogAs {
     Nothing,
 }
 
+/// Words a membership event, and says how to log it.
 pub fn of_membership(now: Instant, event: &Gossip) -> LogAs {
+    // An informational event whose text is the node's name followed by `what`.
     let about = |node: &str, kind: EventName, what: &str| {
         Event::info(now, kind, format!("{node} {what}")).with("node", node)
     };
@@ -56,10 +60,12 @@ pub fn of_membership(now: Instant, event: &Gossip) -> LogAs {
         Gossip::Forgotten { node } => {
             about(node, LogEvent::NodeForgotten.into(), "was removed from the member list")
         }
+        // The incarnation is the version number of this node's state, which it has raised to correct the others.
         Gossip::Refuted { incarnation } => {
             let text = "other nodes had this node listed as failed or out of date; corrected that";
             Event::info(now, LogEvent::Refuted, text).with("incarnation", &incarnation.to_string())
         }
+        // `Synced` is the end of an exchange of member lists. `join` is set if its purpose was to join the cluster.
         Gossip::Synced { addr, join: true, error: None } => {
             Event::info(now, LogEvent::Join, format!("joined the cluster through {addr}"))
                 .with("addr", &addr.to_string())
@@ -87,11 +93,13 @@ fn udp_blocked(now: Instant, node: &str, addr: SocketAddr) -> Event {
     Event::warn(now, LogEvent::UdpBlocked, text).with("node", node).with("addr", &addr.to_string())
 }
 
+/// The message about heavy packet loss. `only_peer` is set if the loss was seen with that member alone.
 pub fn packet_loss(node: &str, only_peer: Option<&str>) -> String {
     let evidence = PacketLoss::evidence(only_peer);
     format!("{node} has heavy packet loss ({evidence}); test with `mtr`, and tell the hosting provider")
 }
 
+/// The node `from` has changed a gossip key with `serf keys`.
 fn key_changed(now: Instant, change: &KeyChange, fingerprint: &str, from: &str) -> Event {
     let (kind, what) = match change {
         KeyChange::Install => (LogEvent::KeysInstall, "is installed"),
@@ -138,8 +146,8 @@ fn throttled(event: &Gossip) -> LogAs {
     LogAs::Throttled(kind, text)
 }
 
-/// The message about two servers with one name. It allows for a server that has only moved, which takes a few seconds
-/// to confirm.
+/// The message about two servers with one name. A server that has moved to another address looks the same for a few
+/// seconds, so the text mentions that case too.
 pub fn conflict(node: &str, addr: SocketAddr) -> String {
     format!("{addr} claims the name {node} too; unless that server has moved there, rename one of the two")
 }
@@ -159,7 +167,7 @@ pub fn affects_decisions(event: &Gossip) -> bool {
         | Gossip::PacketLoss { .. }
         | Gossip::PacketLossOver
         | Gossip::LastTags { .. } => true,
-        // Reaching a peer may satisfy the settle rule.
+        // Reaching a peer may end the node's wait after its start.
         Gossip::Synced { error, .. } => error.is_none(),
         _ => false,
     }

@@ -22,8 +22,9 @@ pub use node::{
 pub use overrides::{apps_of, forced, maint_off, maint_on, override_dropped, override_expired, turn_over};
 pub use reload::{keys_not_stored, keys_reloaded, keys_stored_with_warning, not_reloaded, reloaded};
 
-/// Joins as many whole addresses as fit into a field, and counts the rest.
+/// Joins as many whole addresses as fit into an event's field, and counts the rest, as in `192.0.2.1,192.0.2.2,+3`.
 pub fn list<'a>(addrs: impl Iterator<Item = &'a IpAddr>) -> String {
+    // The room that is kept free for the count.
     const MORE: usize = ",+65536".len();
     let mut list = String::new();
     let mut more = 0;

@@ -10,7 +10,7 @@ use crate::time::Instant;
 
 // The start and the end.
 
-/// The first log line. It summarizes the configuration.
+/// The first log line. It summarizes the configuration by the numbers of apps, handlers and gossip keys.
 pub fn started(now: Instant, identity: &Identity, apps: usize, handlers: usize, keys: usize) -> Event {
     let Identity { node, cluster, advertise, .. } = identity;
     let how = if keys == 0 { "not encrypted" } else { "encrypted" };
@@ -23,6 +23,7 @@ pub fn started(now: Instant, identity: &Identity, apps: usize, handlers: usize, 
         .with("keys", &keys.to_string())
 }
 
+/// The state file was loaded. `from` is the name of the node that has saved it.
 pub fn restored(now: Instant, from: &str, members: usize) -> Event {
     let text = format!("loaded the state saved by {from}, with {members} other members");
     Event::info(now, LogEvent::StateRestored, text).with("from", from)
@@ -56,8 +57,8 @@ pub fn ended(now: Instant, how: &str, is_clean: bool) -> Event {
 
 // Whether this node may make changes.
 
-/// This node may make changes. `joined` is false if `settle` expired before all peers were reached. `first` is true
-/// once per process.
+/// This node may make changes. `joined` is false if the `settle` time ended before all peers were reached. `first` is
+/// true if the node has just ended its wait after the start, and false if it has regained the right to act.
 pub fn may_act(now: Instant, joined: bool, first: bool) -> Event {
     let text = match (first, joined) {
         (true, true) => "peers reached and local checks done; this node may run handlers",
@@ -80,7 +81,7 @@ pub fn of_quorum(now: Instant, quorum: &Result<(), Reason>) -> Event {
     }
 }
 
-/// The witnesses began to fail, or recovered, while this node has a majority.
+/// Too few witnesses answer, as `problem` describes. With `None`, they have recovered.
 pub fn of_witnesses(now: Instant, problem: Option<String>) -> Event {
     match problem {
         None => Event::info(now, LogEvent::Witness, "the witnesses answer again"),

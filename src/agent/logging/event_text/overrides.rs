@@ -11,6 +11,7 @@ use crate::control::Level;
 use crate::text::duration;
 use crate::time::Instant;
 
+/// An operator has run `picored app`. `to` is `up`, `down` or `auto`, and `until` says for how long.
 pub fn forced(now: Instant, app: &str, to: &str, until: Option<Duration>, by: &str) -> Event {
     let operator = operator(by);
     let text = match (to, until) {
@@ -24,6 +25,7 @@ pub fn forced(now: Instant, app: &str, to: &str, until: Option<Duration>, by: &s
 /// A maintenance has begun.
 pub fn maint_on(now: Instant, entry: &Override, own: &str) -> Event {
     let node = entry.node.as_deref().unwrap_or(own);
+    // A failed turn stays until it is repaired, so its duration is not shown.
     let time = entry
         .until
         .filter(|_| !entry.has_failed())
@@ -39,6 +41,7 @@ pub fn maint_off(now: Instant, node: &str, app: Option<&str>, by: &str) -> Event
     about_apps(Event::info(now, LogEvent::MaintOver, text), node, app).with("by", by)
 }
 
+/// The maintenance of a turn has ended, for the reason `why`.
 pub fn turn_over(now: Instant, entry: &Override, own: &str, why: &str) -> Event {
     let text = format!("{} no longer in maintenance: {why}", apps_of(own, entry.app.as_deref()));
     about_apps(Event::info(now, LogEvent::MaintOver, text), own, entry.app.as_deref())
@@ -53,6 +56,7 @@ pub fn override_dropped(now: Instant, entry: &Override, own: &str) -> Event {
     override_over(now, Level::Warn, entry, own, "this node does not serve the app any more")
 }
 
+/// An override has ended without an operator's command.
 fn override_over(now: Instant, level: Level, entry: &Override, own: &str, why: &str) -> Event {
     let (kind, state) = match entry.state {
         AppState::Maint => (LogEvent::MaintOver, "in maintenance"),
@@ -64,6 +68,7 @@ fn override_over(now: Instant, level: Level, entry: &Override, own: &str, why: &
     about_apps(Event::new(now, level, kind, text), node, app)
 }
 
+/// Adds the fields `node` and `app`. `*` stands for all apps.
 fn about_apps(event: Event, node: &str, app: Option<&str>) -> Event {
     event.with("node", node).with("app", app.unwrap_or("*"))
 }

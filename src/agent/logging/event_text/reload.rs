@@ -7,6 +7,7 @@ use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
 
 pub fn reloaded(now: Instant, reloaded: &Reloaded) -> Event {
+    // The settings that have changed now, those that change only at the next restart, and the warnings.
     let Reloaded { changed, at_restart, notes } = reloaded;
     let level = if notes.is_empty() { Level::Info } else { Level::Warn };
     let text = format!("configuration reloaded: {}", reloaded.sentences().join("; "));
@@ -25,7 +26,7 @@ pub fn not_reloaded(now: Instant, error: &str) -> Event {
     Event::new(now, Level::Error, LogEvent::Reload, text).with("result", "refused")
 }
 
-/// Names keys by their fingerprints only.
+/// A reload has changed the gossip keys. The text names keys by their fingerprints only.
 pub fn keys_reloaded(now: Instant, before: &KeyRing, after: &KeyRing) -> Event {
     let text = format!("gossip keys reloaded: {}", key_changes(before, after));
     Event::info(now, LogEvent::KeysReload, text).with("keys", &after.keys.len().to_string())
@@ -35,6 +36,7 @@ pub fn keys_reloaded(now: Instant, before: &KeyRing, after: &KeyRing) -> Event {
 fn key_changes(before: &KeyRing, after: &KeyRing) -> String {
     let new = after.keys.iter().filter(|key| !before.keys.contains(key));
     let gone = before.keys.iter().filter(|key| !after.keys.contains(key));
+    // The first key of a ring is the one that encrypts. It is mentioned if it has changed.
     let first = after.keys.first().filter(|key| before.keys.first() != Some(key));
     let mut parts: Vec<String> = new.map(|key| format!("{} is new", key.fingerprint())).collect();
     parts.extend(first.map(|key| format!("{} encrypts", key.fingerprint())));
@@ -42,6 +44,7 @@ fn key_changes(before: &KeyRing, after: &KeyRing) -> String {
     if parts.is_empty() { "the order of the secondary keys changed".into() } else { parts.join(", ") }
 }
 
+/// The gossip keys have changed, but could not be written to their file.
 pub fn keys_not_stored(now: Instant, why: &str) -> Event {
     let text = format!(
         "the keys are in memory only, and a restart would cut this node off: {why}; fix that and repeat \

@@ -28,7 +28,8 @@ pub struct Overrides {
     pub claim: Option<Claim>,
     pub lease: Option<Lease>,
     pub reservation: Option<Reservation>,
-    /// Set if this process ends for a restart in place, which the next process must not take for a reboot.
+    /// Set if this process is about to execute picored again. The next process must then not assume that the machine
+    /// has rebooted.
     pub is_restarting: bool,
 }
 
@@ -53,8 +54,8 @@ impl Overrides {
         !self.remove(&|entry| entry.state != AppState::Maint && entry.app.as_deref() == Some(app)).is_empty()
     }
 
-    /// Ends maintenance and returns the number of removed overrides. A scope without an app also covers the node's
-    /// single apps, unless `exact` is set.
+    /// Ends the maintenance in the scope `of`, and returns the number of removed overrides. A scope without an app also
+    /// ends the maintenances of the node's single apps, unless `exact` is set.
     pub fn end_maint(&mut self, of: Scope<'_>, exact: bool) -> usize {
         let covers_all_apps = of.app.is_none() && !exact;
         let has_app = |entry: &Override| covers_all_apps || entry.app.as_deref() == of.app;
@@ -67,6 +68,7 @@ impl Overrides {
         self.remove(&|entry| entry.is_over(now))
     }
 
+    /// When the next override, the claim, the lease or the reservation ends.
     pub fn deadline(&self) -> Option<Instant> {
         let ends = self.entries.iter().map(|entry| entry.until.map(|(at, _)| at));
         let claim = self.claim.as_ref().map(|claim| claim.until);
@@ -75,8 +77,10 @@ impl Overrides {
         earliest(ends.chain([claim, lease, reservation]))
     }
 
-    /// Returns the override that decides the state of this node's `app`. A turn that was forced although the app needs this
-    /// server (`StateBefore::Needed`) does not count, so that the app goes on following its checks.
+    /// Returns the override that decides the state of this node's `app`.
+    ///
+    /// One kind of turn is skipped: that which `--force` has taken although too few other servers have the app
+    /// (`StateBefore::Needed`). Such an app stays in DNS and goes on following its checks.
     pub fn of_own(&self, app: &str) -> Option<&Override> {
         let mut in_effect =
             self.entries.iter().filter(|entry| entry.covers_own(app) && !entry.was(StateBefore::Needed));
@@ -84,7 +88,8 @@ impl Overrides {
         maintenance.or_else(|| in_effect.next())
     }
 
-    /// Returns the tags of a rolling maintenance, and the `m.NODE` tags, which announce maintenance of other nodes.
+    /// Returns the tags that announce the claim and the end of the turn, and the `m.NODE` tags, which announce the
+    /// maintenance of other nodes.
     pub fn tags(&self) -> Vec<Entry> {
         let mut tags: Vec<Entry> = Vec::new();
         if self.claim.is_some() {
@@ -118,16 +123,19 @@ impl Overrides {
     }
 }
 
-/// Ties the turn to one `maint run`, which keeps renewing the lease. If that process dies, `lapse` says what becomes of
-/// the turn.
+/// Ties the turn to one `maint run`, which keeps renewing the lease. If that process dies, the lease ends, and `lapse`
+/// says what becomes of the turn.
 #[derive(Clone, Debug)]
 pub struct Lease {
     /// Identifies the `maint run`.
     pub run: u64,
+    /// The app that the turn is for. `None` means all apps.
     pub app: Option<Box<str>>,
+    /// When the lease ends, unless it is renewed.
     pub until: Instant,
-    /// `Cancel` ends the turn, because the command has not begun. `Fail` keeps the server out, because the result is
-    /// unknown. `Return` lets each app return once it is up. `Nothing` means that the work is over.
+    /// What happens if the lease ends. `Cancel` ends the turn, because the command has not begun. `Fail` keeps the
+    /// server out, because the command's result is unknown. `Return` lets each app return to DNS once it is up.
+    /// `Nothing` changes nothing, because the work is over.
     pub lapse: Lapse,
 }
 

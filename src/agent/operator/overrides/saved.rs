@@ -1,7 +1,11 @@
 //! The overrides in the state file, and how they are written and restored.
 //!
-//! The file has a turn as the next process should see it. That process assumes that the machine has rebooted, unless
-//! picored has only executed itself again, which is a *restart in place*.
+//! A turn is saved in the stage in which the next process should find it. Usually that process is to assume that the
+//! machine has rebooted, which ends the work of the turn. The exception is a *restart in place*, in which picored only
+//! executes itself again.
+//!
+//! Two more things belong to a turn. The *lease* shows that its `maint run` is still alive, and the *reservation* keeps
+//! this server's place in DNS for the apps whose only published server it was.
 
 use core::time::Duration;
 
@@ -19,6 +23,7 @@ use crate::safety::ranking::tags::KeptPlace;
 use crate::time::{Date, Instant};
 
 impl Overrides {
+    /// The overrides for the state file. `date` converts their times to Unix time.
     pub fn saved(&self, date: Date) -> Saved {
         let lease = match &self.lease {
             Some(lease) if self.is_restarting => Some(SavedLease {
@@ -50,12 +55,15 @@ impl Overrides {
         }
 
         if entry.is_for(Work::Release) {
-            // What should become of the turn if its `maint run` is gone says how far the release has come.
+            // The lease's `lapse` shows how far the release has come: it is `Fail` while the command runs, and `Return`
+            // once the command has ended.
             let lapse = self.lease.as_ref().map(|lease| lease.lapse);
             if matches!(lapse, Some(Lapse::Fail)) {
+                // `fail` counts its long duration from the given time, which here is the planned end of the turn.
                 next.fail(entry.until.unwrap_or_default().0, "its release was cut short");
                 return next;
             }
+            // An earlier command has failed, and no later one has repaired that. A reboot does not either.
             if entry.has_failed() && !matches!(lapse, Some(Lapse::Return)) {
                 return next;
             }
@@ -72,6 +80,7 @@ impl Overrides {
             until: now + date.left(until),
             lapse,
         });
+        // After a restart, the reservation only says that this server returns to DNS as soon as it is up.
         let reservation = saved.places_until.filter(|&until| !date.left(until).is_zero()).map(|until| {
             Reservation { apps: saved.places, how: KeptPlace::Returns, until: now + date.left(until) }
         });
@@ -110,6 +119,7 @@ impl SavedOverride {
     /// set back.
     fn restore(self, now: Instant, date: Date) -> Option<Override> {
         let state = AppState::parse(&self.state).filter(|state| *state != AppState::Unknown)?;
+        // An entry without a total duration gets one that is too long to limit anything.
         let until = self.until.map(|until| {
             let total = Duration::from_secs(self.for_secs.unwrap_or(u64::from(u32::MAX)));
             (now + date.left(until).min(total), total)
@@ -117,10 +127,12 @@ impl SavedOverride {
         let turn = self.turn();
 
         let Self { node, app, at, by, reason, .. } = self;
+        // Only a maintenance can apply to another node or to all apps.
         let is_valid = state == AppState::Maint || (node.is_none() && app.is_some());
         if is_valid { Some(Override { node, app, state, until, at, by, reason, turn }) } else { None }
     }
 
+    /// The turn that the saved fields describe. `None` if the override belongs to no turn.
     fn turn(&self) -> Option<Turn> {
         let stage = if self.failed { TurnStage::Failed } else { TurnStage::Working };
         let stage = if self.turn? == SavedStage::Rebooted { stage.after_reboot() } else { stage };
@@ -133,6 +145,7 @@ impl SavedOverride {
     }
 }
 
+/// The time in whole seconds, rounded up.
 fn rounded_up(time: Duration) -> u64 {
     time.as_secs() + u64::from(time.subsec_nanos() > 0)
 }
@@ -153,6 +166,7 @@ objects! {
         places_until: Option<u64>,
     }
 
+    /// A [`Lease`] in the state file.
     #[derive(Clone, Debug, PartialEq, Serialize)]
     struct SavedLease {
         run: u64,
@@ -162,6 +176,7 @@ objects! {
         lapse: Lapse,
     }
 
+    /// An [`Override`] in the state file.
     #[derive(Clone, Debug, PartialEq, Serialize)]
     struct SavedOverride {
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -172,6 +187,7 @@ objects! {
         /// Seconds since 1970.
         #[serde(skip_serializing_if = "Option::is_none")]
         until: Option<u64>,
+        /// The total duration.
         #[serde(skip_serializing_if = "Option::is_none")]
         for_secs: Option<u64>,
         at: u64,
@@ -181,14 +197,19 @@ objects! {
         /// The stage that the next process assumes, if the override belongs to a turn.
         #[serde(skip_serializing_if = "Option::is_none")]
         turn: Option<SavedStage>,
+        /// Set if the app was down when the turn began.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         was_down: bool,
+        /// Set if the turn's command has failed.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         failed: bool,
+        /// Set if `maint run` has taken the turn.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         has_command: bool,
+        /// Set if the turn's command changes the site.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         is_release: bool,
+        /// Set if `--force` has taken the turn although too few other servers have the app.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         is_needed: bool,
     }
@@ -197,7 +218,9 @@ objects! {
 names! {
     /// A [`TurnStage`] in the state file, together with `failed`.
     pub enum SavedStage {
+        /// The work of the turn is under way, or has failed.
         Taken = "taken",
+        /// The work is over, and the turn ends when the app is up.
         Rebooted = "rebooted",
     }
 }

@@ -16,6 +16,7 @@ use crate::membership::{State, Target, TryId};
 use crate::text::printable;
 use crate::time::Instant;
 
+/// The ping of one member, or the join of one address or host name.
 enum Task {
     Ping(Rc<str>),
     Join(Target),
@@ -25,11 +26,13 @@ enum Task {
 struct Command {
     client: ClientId,
     queued: VecDeque<Task>,
+    /// The tasks that have started, each with the ID under which the membership reports its result.
     running: Vec<(TryId, Task)>,
     times_out_at: Instant,
 }
 
 impl Command {
+    /// Whether this is a `join` with unfinished tasks.
     fn joins(&self) -> bool {
         let mut tasks = self.queued.iter().chain(self.running.iter().map(|(_, task)| task));
         tasks.any(|task| matches!(task, Task::Join(_)))
@@ -76,6 +79,7 @@ impl Agent {
         self.queue_tasks(now, client, tasks)
     }
 
+    /// Joins each of the `targets`. That is refused during a shutdown.
     pub(crate) fn begin_joins(&mut self, now: Instant, client: ClientId, targets: Vec<Target>) -> Result<()> {
         if !matches!(self.shutdown, Shutdown::NotRequested) {
             return Err(self.join_refusal());
@@ -83,6 +87,7 @@ impl Agent {
         self.queue_tasks(now, client, targets.into_iter().map(Task::Join).collect())
     }
 
+    /// Queues a client's command, and sends the client the number of its tasks.
     fn queue_tasks(&mut self, now: Instant, client: ClientId, queued: VecDeque<Task>) -> Result<()> {
         let pings = &mut self.operator.pings;
         if pings.index_of(client).is_some() || pings.commands.len() >= TRYING_CLIENTS_MAX {
@@ -111,6 +116,8 @@ impl Agent {
                 Task::Ping(node) => self.membership.ping_member(now, node),
                 Task::Join(target) => self.membership.join_once(now, target),
             };
+            // The command goes to the end of the queue, so that the other clients are served first. A task that gets no
+            // ID could not start, and has its result at once.
             let client = command.client;
             if let Some(id) = id {
                 command.running.push((id, task));
@@ -127,6 +134,7 @@ impl Agent {
     /// Takes the first command whose next task can start out of the queue.
     fn take_startable_command(&mut self) -> Option<Command> {
         let commands = &mut self.operator.pings.commands;
+        // The membership limits how many pings and joins run at once.
         let index = commands.iter().position(|command| match command.queued.front() {
             Some(Task::Ping(_)) => self.membership.may_try(),
             Some(Task::Join(_)) => self.membership.may_join(),

@@ -10,6 +10,8 @@ use crate::membership::{Answer, Pinged, Tried, TryId};
 impl Agent {
     /// Sends the result of a ping or join to its client.
     pub(crate) fn handle_ping_result(&mut self, id: TryId, result: Tried) {
+        // Take the task out of its command. It is not found if the command was cancelled, or if no operator has asked
+        // for it.
         let running = self.operator.pings.commands.iter_mut().find_map(|command| {
             let at = command.running.iter().position(|(running, _)| *running == id)?;
             Some((command.client, command.running.swap_remove(at).1))
@@ -21,6 +23,7 @@ impl Agent {
                 self.reply_result(client, &control::Joined { target: target_text(&target), joined, why });
             }
             (_, Tried::Ping(pinged)) => self.reply_result(client, &self.pinged(&pinged)),
+            // A ping never has the result of a join.
             (Task::Ping(_), Tried::Join { .. }) => {}
         }
     }
@@ -37,6 +40,8 @@ impl Agent {
         self.actions.push_back(Action::Reply { client, line, last });
     }
 
+    /// Converts the result of a ping into its reply. A member is pinged in three ways: by UDP, indirectly through other
+    /// members (the `relays`, of which `via` has reached it), and by TCP.
     fn pinged(&self, pinged: &Pinged) -> control::Pinged {
         let took = |answer: &Answer| answer.as_ref().ok().map(|time| time.as_micros() as f64 / 1_000.0);
         let why = |answer: &Answer| answer.as_ref().err().map(ToString::to_string);
@@ -61,12 +66,14 @@ impl Agent {
 }
 
 /// Explains a failed ping and suggests a fix. `own` is this node's gossip port, which the peer must reach too.
+/// `is_lossy` is set if the link to the member is known to lose packets.
 fn problem(pinged: &Pinged, own: u16, is_lossy: bool) -> Option<String> {
     let node = &pinged.node;
     let port = match pinged.addr.port() {
         port if port == own => format!("port {port}"),
         port => format!("port {port} there and {own} here"),
     };
+    // The results of the direct ping by UDP, and of that by TCP.
     Some(match (&pinged.udp, &pinged.tcp) {
         (Ok(_), Ok(_)) => return None,
         _ if is_lossy => format!("the link to {node} has packet loss: try again, and test it with `mtr`"),

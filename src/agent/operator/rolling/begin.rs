@@ -21,6 +21,8 @@ impl Agent {
     /// Begins the turn, and returns the reply. Each app gets its own override, so that it returns to DNS whether or not
     /// the others do. The server has the turn until the last override ends.
     pub(super) fn begin_turn(&mut self, now: Instant, asked: &TurnRequest) -> Result<String> {
+        // Make one override for each app that the turn covers. A server without apps gets a single one, so that it has
+        // the turn too.
         let work = Work::new(asked.run.is_some(), asked.release);
         let turn = Turn { work, before: StateBefore::Well, stage: TurnStage::Working };
         let entry = Override { turn: Some(turn), ..self.new_maint(now, &asked.maint) };
@@ -34,13 +36,15 @@ impl Agent {
             entries.push(entry);
         }
 
-        // A failed turn keeps its override until the new command succeeds.
+        // If an app's earlier turn has failed, that override is not replaced. It stays until the new command succeeds.
         entries.retain(|entry| !self.turn_of(entry.app.as_deref()).is_some_and(Override::has_failed));
+        // `None` withdraws the claim by which this node has asked for the turn.
         self.set_overrides(&entries, None)?;
         self.operator.overrides.lease = asked.run.map(|run| Lease {
             run,
             app: asked.maint.scope.app.map(Into::into),
             until: now + Duration::from_secs(LEASE_SECS),
+            // The command has not begun. If `maint run` dies now, the turn is simply cancelled.
             lapse: Lapse::Cancel,
         });
 
@@ -56,8 +60,10 @@ impl Agent {
         ))
     }
 
-    /// How the app is as its turn begins. A turn that follows an unfinished one takes over whether the app was down, so
-    /// that a repair must fix what the earlier turn has broken.
+    /// How the app is as its turn begins. `is_forced` is set by `--force`.
+    ///
+    /// If an earlier turn is unfinished, the app counts as down only if it was down before that turn. So if a failed
+    /// release has broken the app, the turn that repairs it does not end until the app is up.
     fn before_turn(&self, own: &OwnApp, is_forced: bool) -> StateBefore {
         let was_down =
             self.turn_of(Some(own.name())).map_or(!own.can_serve(), |earlier| earlier.was(StateBefore::Down));
@@ -75,6 +81,7 @@ impl Agent {
     /// Reserves this server's place in the apps whose only published server it is, so that the turn does not move them
     /// to another server.
     fn reserve_places(&mut self, now: Instant, asked: &TurnRequest) {
+        // An unfinished turn may have taken the server out of DNS already. Its reserved apps stay reserved.
         let earlier =
             self.operator.overrides.reservation.take().map(|reserved| reserved.apps).unwrap_or_default();
         let has_place = |(own, app): &(&OwnApp, &AppDecision)| {
@@ -84,6 +91,7 @@ impl Agent {
         let apps =
             self.served(asked.maint.scope.app).filter(has_place).map(|(_, app)| app.name.clone()).collect();
 
+        // With `--quick` the server stays in DNS. Otherwise it leaves DNS, but serves until its command begins.
         let how = if asked.quick { KeptPlace::Stays } else { KeptPlace::Serves };
         self.operator.overrides.reservation = Some(Reservation { apps, how, until: now + RESERVATION_TIME });
     }

@@ -16,6 +16,7 @@ impl Agent {
     /// that was down before its turn, does not need it.
     pub(crate) fn why_needed(&self, app: Option<&str>) -> Option<String> {
         let published = self.published_apps();
+        // This server matters only for the apps that it could serve, and that some handler publishes.
         let could_serve = |own: &OwnApp| {
             let is_unfit = self
                 .turn_of(Some(own.name()))
@@ -48,6 +49,7 @@ impl Agent {
             return None;
         }
 
+        // Either too few others count, or none of them has an IPv4 address although this server has one.
         let good = others.iter().filter(|other| counts(other)).count();
         let needed = own.policy.min_up.of(&others);
         Some(if good < needed {
@@ -58,8 +60,11 @@ impl Agent {
     }
 }
 
-/// Whether it is worth waiting for `other` to take the visitors of this server, `local`.
+/// Whether it is worth waiting for `other` to take the visitors of this server's instance, `local`. It is if those
+/// visitors can use its addresses, and it can take them now or will probably be able to soon.
 pub fn may_relieve(own: &OwnApp, local: Option<&Instance>, other: &Instance) -> bool {
+    // A running server that is neither down nor overloaded is at worst in maintenance, starting, or waiting to be
+    // published.
     let will_be_back = other.member.is_running() && other.app != AppState::Down && !other.is_overloaded();
     local.is_some_and(|local| local.node != other.node && other.can_replace(local))
         && (will_be_back || relieves(other, own.strain().is_some()))

@@ -1,9 +1,9 @@
 //! `maint on --wait`: rolling maintenance, in which the servers take turns. There is one turn for the whole cluster.
 //!
 //! The command line repeats its request until the answer is yes. When nothing is in the way (`obstacles.rs`), the node
-//! *claims* the turn in its tags, and then exchanges its member list directly with each other server. Of two nodes that
-//! claim at once, at least one therefore sees the other. The later one by name gives way, and the earlier one waits until it
-//! has (Lamport's one-bit algorithm). The turn then begins (`begin.rs`).
+//! *claims* the turn in its tags, and then exchanges its member list directly with each other server. So if two nodes
+//! claim at once, at least one of them sees the other's claim. The node whose name sorts later then withdraws its
+//! claim, and the other node waits for that (Lamport's one-bit algorithm). The turn then begins (`begin.rs`).
 
 mod begin;
 mod capacity;
@@ -26,12 +26,14 @@ pub(super) use capacity::may_relieve;
 
 /// How long a claim lasts unless the command line repeats its request, so that it ends soon after Control-C.
 const CLAIM_TIME: Duration = Duration::from_secs(5);
-/// The longest time for which a server that is out keeps the others from their turns.
+/// The longest time for which a server that is failed, down or in maintenance keeps the others from their turns.
 const OUT_MAX: Duration = Duration::from_secs(24 * 3_600);
+/// What the operator is told while the claim is passed to the other servers.
 const ASKING: &str = "asking the other servers";
 
 /// The fields of `Request::TakeTurn`.
 pub struct TurnRequest<'a> {
+    /// The maintenance that the turn is to begin.
     pub maint: MaintRequest<'a>,
     /// Identifies the `maint run` that asks. `None` for `maint on --wait`.
     pub run: Option<u64>,
@@ -52,12 +54,13 @@ impl TurnRequest<'_> {
 }
 
 impl Agent {
+    /// Answers one request for the turn: begins the turn, or says what this node is still waiting for.
     pub(super) fn answer_turn(&mut self, now: Instant, client: ClientId, asked: &TurnRequest) -> Result<()> {
         if asked.maint.scope.app.is_some() {
             self.check_scope(asked.maint.scope)?;
         }
-        // Without a quorum, refuse the request. But if another server has the turn, wait: one of two servers has no quorum
-        // while the other reboots.
+        // Without a quorum, refuse the request. But if another server has the turn, keep the client waiting instead. In
+        // a cluster of two, it is normal to have no quorum while the other server reboots.
         let is_taken = self.other_servers().any(|member| self.has_turn(now, member));
         if let Err(reason) = &self.rules.may_act
             && reason.is_no_quorum()
@@ -77,6 +80,7 @@ impl Agent {
 
     /// Takes the next step towards the turn. Returns what the node is waiting for, or `None` if it has the turn.
     fn claim_turn(&mut self, now: Instant, asked: &TurnRequest) -> Result<Option<String>> {
+        // While something is in the way, withdraw any claim, so that it does not block the other servers.
         let obstacle = self.obstacle(now, asked);
         if obstacle.is_some() {
             self.needs_pass |= self.operator.overrides.claim.take().is_some();
@@ -93,6 +97,7 @@ impl Agent {
         let others = || self.other_servers().filter(|member| member.state.is_running());
         let has_rival = others().any(claims);
         let uninformed = others().map(|member| member.addr).find(|addr| !claim.informed.contains(addr));
+        // Start the next exchange unless one is under way. A join is such an exchange.
         if let (Some(addr), None) = (uninformed, claim.asking) {
             claim.asking = self.membership.join_once(now, &Target::Addr(addr)).map(|id| (id, addr));
         }
@@ -130,6 +135,7 @@ pub(super) fn turn_ends(member: &Member) -> Option<u64> {
     member.tags().get(Name::Until)?.parse().ok()
 }
 
+/// Whether the member announces a claim to the turn.
 fn claims(member: &Member) -> bool {
     member.tags().has(Name::Claim)
 }

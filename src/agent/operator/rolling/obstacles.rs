@@ -21,6 +21,7 @@ impl Agent {
             return Some(text.into());
         }
 
+        // Wait for another server that is out. One whose app merely has no check result yet does not count.
         let mut out = self.servers_out();
         out.retain(|(_, why)| *why != Out::Unknown);
         // If this server is out already, its turn costs no capacity, and its reboot may be the repair.
@@ -32,16 +33,19 @@ impl Agent {
             return Some(out_text(member, *why));
         }
 
+        // Wait while this node may make no changes, or while another node that asks for the turn comes first.
         if let Err(reason) = &self.rules.may_act {
             return Some(reason.to_string());
         }
         if let Some(rival) = self.earlier_claimant() {
             return Some(format!("{} asks at the same time, and comes first", rival.name));
         }
+        // Wait until a server that has just returned is in DNS again.
         if !is_out && let Some(reason) = self.hold_after_return(asked) {
             return Some(reason.to_string());
         }
 
+        // Wait while the other servers could not serve an app without this one.
         if asked.force {
             return None;
         }
@@ -71,6 +75,7 @@ impl Agent {
             return false; // It may be waiting for a later turn of the same release.
         }
 
+        // Always wait for a server that has the turn. Wait for any other for a day, unless this server is out too.
         let is_recent = self.out_since(member).is_none_or(|since| now.since(since) < OUT_MAX);
         has_turn || (!is_out && is_recent)
     }
@@ -92,10 +97,12 @@ impl Agent {
         None
     }
 
-    /// The reason to wait if another command has this server's turn. Two commands never share a turn.
+    /// The reason to wait if another command has this server's turn. Two commands never share a turn. `run` identifies
+    /// the `maint run` that asks, and is `None` for `maint on --wait`.
     fn other_command(&self, run: Option<u64>) -> Option<&'static str> {
         let overrides = &self.operator.overrides;
         let is_in_use = |entry: &Override| entry.turn.is_some_and(|turn| turn.stage == TurnStage::Working);
+        // A turn of `maint run` has a *lease*, which names that run. A turn without one was taken by hand.
         match &overrides.lease {
             Some(lease) if Some(lease.run) == run => None,
             Some(_) => Some("another command has this server's turn"),
@@ -112,6 +119,7 @@ fn may_await_repair(member: &Member, app: &str) -> bool {
     copies::is_kept_out(member, app) || has_reported_strain(member, app)
 }
 
+/// Whether the member announces that the command of its turn has failed.
 fn has_failed_turn(member: &Member) -> bool {
     TurnTag::of(member).is_some_and(|tag| tag.stage == Stage::Failed)
 }
@@ -126,6 +134,7 @@ fn out_text(member: &Member, why: Out<'_>) -> String {
         Out::Failed | Out::Unknown => "has failed".into(),
     };
     let failed = if has_failed && why != Out::Failed { ", and is not running" } else { "" };
+    // The advice. Two cases have a sentence of their own: a turn that has failed, and one that is still going on.
     let way_out = match why {
         _ if has_failed => format!("start it, run `picored forget {node}` if it is gone for good"),
         _ if has_failed_turn(member) => {

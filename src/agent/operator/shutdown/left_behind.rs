@@ -20,6 +20,7 @@ pub struct LeftBehind {
 }
 
 impl LeftBehind {
+    /// The reply to `leave`.
     pub fn message(&self) -> String {
         let Self { addrs, is_known, why } = self;
         let (state, them) = match (is_known, addrs.len()) {
@@ -34,12 +35,13 @@ impl LeftBehind {
 }
 
 impl Agent {
-    /// Whether an own address is published but no longer desired, and a peer exists that can remove it.
+    /// Whether one of this node's addresses is published but no longer desired, and a peer exists that can remove it.
     pub(super) fn is_still_published(&self) -> bool {
         let me = &self.identity.node;
-        let is_due =
-            |app: &AppDecision| !app.overall.desires(me) && !self.own_published(app, false).is_empty();
-        self.membership.knows_somebody() && self.decisions.iter().any(is_due)
+        let is_alone = false; // The result is only used if there is a peer.
+        let awaits_removal =
+            |app: &AppDecision| !app.overall.desires(me) && !self.own_published(app, is_alone).is_empty();
+        self.membership.knows_somebody() && self.decisions.iter().any(awaits_removal)
     }
 
     /// Collects this node's addresses that are still published as it leaves.
@@ -47,6 +49,7 @@ impl Agent {
         let is_alone = !self.membership.knows_somebody();
         let mut left = LeftBehind::default();
         for app in &self.decisions {
+            // The addresses that are known to be published. `why` ends up with the reason for the last of them.
             for (handler, addr) in self.own_published(app, is_alone) {
                 let by = format!("by {handler} for {}", app.name);
                 left.why = match &app.overall.guard {
@@ -57,7 +60,8 @@ impl Agent {
                 left.addrs.push(addr.to_string());
                 left.is_known = true;
             }
-            // This node missed the result of a run, or a run failed halfway.
+            // The last node also warns if it cannot tell what a shared job has published, because it has missed the
+            // result of a run or a run has failed halfway.
             let mut shared = self.delivery.jobs_of(&app.name).filter(|(config, _)| config.place.is_one());
             let is_uncertain =
                 shared.any(|(_, job)| !job.record().certain && job.record().newest_run().is_some());
@@ -70,8 +74,9 @@ impl Agent {
         LeftBehind { addrs: sorted_set(left.addrs), ..left }
     }
 
-    /// This node's published addresses that another node must remove, each with its handler. If this node `is_alone`,
-    /// those of `picored1` handlers with `where: all` are included, because no node is left to make their calls.
+    /// This node's published addresses that another node must remove, each with its handler. Those are the addresses of
+    /// the shared jobs. If this node `is_alone`, those of all `picored1` handlers count too, because no node is left to
+    /// run them.
     fn own_published(&self, app: &AppDecision, is_alone: bool) -> Vec<(&str, IpAddr)> {
         let mut found = Vec::new();
         for (config, job) in self.delivery.jobs_of(&app.name) {

@@ -21,8 +21,8 @@ pub use phase::Shutdown;
 
 /// How long this node announces its apps as withdrawn before it leaves. This covers a few gossip rounds.
 const WITHDRAW_TIME: Duration = Duration::from_secs(2);
-/// How long a stopping node stays after a run. In these three gossip rounds its peers learn the result and fetch the
-/// record. Otherwise they would wait out the handler's timeout.
+/// How long a stopping node keeps running after a handler's run. In these three gossip rounds its peers learn the
+/// result and fetch the record. Otherwise they would wait until the handler's timeout has passed.
 const ANNOUNCE_TIME: Duration = Duration::from_millis(1_500);
 /// The longest time that leaving is delayed for handler runs.
 const RUN_TIME_MAX: Duration = Duration::from_secs(60);
@@ -55,6 +55,7 @@ impl Agent {
         }
     }
 
+    /// Begins to stop. No new handlers start, and the process exits when the running ones have ended.
     pub(crate) fn begin_stop(&mut self, now: Instant) {
         match &mut self.shutdown {
             // `stop` overrides a pending restart.
@@ -69,13 +70,15 @@ impl Agent {
         }
     }
 
+    /// Enters the first phase of a shutdown, and cancels the operator's `join` commands.
     fn enter(&mut self, phase: Shutdown) {
         self.shutdown = phase;
         self.stop_joins();
         self.needs_pass = true;
     }
 
-    /// Fails if the agent is already stopping or leaving, or if the next process would lack the keys in use.
+    /// Begins a restart. Fails if the agent is already stopping or leaving, or if the next process would lack the
+    /// gossip keys that are in use.
     pub(crate) fn begin_restart(&mut self, now: Instant) -> Result<(), String> {
         match self.shutdown {
             Shutdown::NotRequested => {}
@@ -96,7 +99,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Fails if the agent is already stopping or restarting.
+    /// Begins to leave the cluster. Fails if the agent is already stopping or restarting.
     pub(crate) fn begin_leave(&mut self, now: Instant) -> Result<(), String> {
         match self.shutdown {
             Shutdown::NotRequested => {}
@@ -127,8 +130,8 @@ impl Agent {
 
     /// Ends the phase `Withdrawing` when its time has come, and tells the cluster that this node leaves.
     fn advance_withdrawal(&mut self, now: Instant) {
-        // Peers get no tags from a node that has left, so it must announce its run's result first. It also waits until
-        // its addresses are removed.
+        // Two things prolong the withdrawal, but not beyond `latest`. The peers may be waiting for the result of a run
+        // here, which this node can no longer announce once it has left. Or its addresses are still in DNS.
         let is_awaited =
             self.delivery.is_awaited() || (self.shutdown.is_leaving() && self.is_still_published());
         if let Shutdown::Withdrawing { until, latest } = &mut self.shutdown
@@ -147,13 +150,16 @@ impl Agent {
     /// Updates the deadline of the last phase. Returns whether that phase has nothing left to wait for.
     fn advance_to_exit(&mut self, now: Instant) -> bool {
         match &mut self.shutdown {
-            // After a restart, the next process announces the result.
+            // After a run of a shared job, stay for `ANNOUNCE_TIME`. That is not needed without peers, nor in a
+            // restart, where the next process announces the result.
             Shutdown::Stopping { restart, until, .. } => {
                 let announces = !*restart && self.membership.knows_somebody();
                 let ended = if announces { self.delivery.last_shared_run_end() } else { None };
                 *until = ended.map(|at| at + ANNOUNCE_TIME).filter(|at| *at > now);
                 until.is_none()
             }
+            // Wait until the message has spread and the `serf` handlers have had their last events, but only until
+            // `give_up`.
             Shutdown::Leaving { give_up, done, .. } => {
                 if give_up.is_some_and(|at| at <= now) {
                     *give_up = None;
@@ -166,6 +172,7 @@ impl Agent {
         }
     }
 
+    /// Sends the final reply, writes the state file, and has the driver exit or restart.
     fn exit(&mut self, now: Instant) {
         let restart = matches!(self.shutdown, Shutdown::Stopping { restart: true, .. });
         let (message, published) = match core::mem::replace(&mut self.shutdown, Shutdown::Ended) {

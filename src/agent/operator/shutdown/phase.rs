@@ -25,6 +25,7 @@ pub enum Shutdown {
         give_up: Option<Instant>,
         /// Set once the message has spread, or the time is up.
         done: bool,
+        /// This node's addresses that are still in DNS, for the final reply.
         left_behind: LeftBehind,
     },
     /// `Action::Exit` or `Action::Restart` was queued.
@@ -32,6 +33,7 @@ pub enum Shutdown {
 }
 
 impl Shutdown {
+    /// When the current phase ends or has to be looked at again.
     pub fn deadline(&self) -> Option<Instant> {
         match self {
             Self::Stopping { until, .. } => *until,
@@ -44,11 +46,13 @@ impl Shutdown {
     pub fn is_leaving(&self) -> bool {
         matches!(self, Self::Withdrawing { .. } | Self::Leaving { .. })
     }
+    /// Notes that the leave message has spread.
     pub fn leave_done(&mut self) {
         if let Self::Leaving { done, .. } = self {
             *done = true;
         }
     }
+    /// The phase as replies name it.
     pub fn phase(&self) -> Lifecycle {
         match self {
             Self::NotRequested => Lifecycle::Running,

@@ -13,6 +13,7 @@ use crate::safety::ranking::Instance;
 use crate::time::Instant;
 
 impl View<'_> {
+    /// One app's entry. `verbose` adds the results of the single checks.
     pub(super) fn app(&self, own: &OwnApp, decision: &AppDecision, verbose: bool) -> control::App {
         let (has_instance, unix_now) = (own.checks.has_instance(), self.wall.unix_secs(self.now));
         let publish = decision.overall.desired.as_ref();
@@ -37,10 +38,12 @@ impl View<'_> {
             },
             publish: publish.map(|publish| publish.iter().map(|address| address.addr.to_string()).collect()),
             guard: decision.overall.guard.as_ref().map(|guard| self.explain(guard)),
+            // A day has 86,400 seconds.
             certificate_days: own
                 .checks
                 .certificate()
                 .map(|expiry| expiry.at.saturating_sub(unix_now) / 86_400),
+            // Set if this server's version of the site differs from that of the others.
             copy: (own.copy_state() != CopyState::Current).then(|| own.copy_state().into()),
             unpublished_secs: own.left_dns_at.map(|at| self.now.since(at).as_secs()),
             hand_over: own.hand_over.protection.into(),
@@ -49,6 +52,7 @@ impl View<'_> {
         }
     }
 
+    /// The entry of the app on one server.
     fn instance(&self, own: &OwnApp, decision: &AppDecision, instance: &Instance) -> control::Instance {
         let local = decision.instance(&self.identity.node);
         let (status, unix_now) = (decision.status(instance), self.wall.unix_secs(self.now));
@@ -58,9 +62,12 @@ impl View<'_> {
             state: instance.app.into(),
             forced: instance.forced,
             verdict: status.verdict.into(),
+            // Whether a turn of this server may wait for that instance to take its visitors.
             relieves: may_relieve(own, local, instance),
+            // Whether the web server here may hand its visitors over to that instance.
             takes_over: local.is_some_and(|local| takes_over(instance, local)),
             strain: status.strain.map(Into::into),
+            // The other node that has put the instance into maintenance, if any.
             withdrawn_by: instance.withdrawn_by.as_deref().map(str::to_owned),
             addrs: instance.addrs.iter().map(ToString::to_string).collect(),
             published: decision.overall.desires(&instance.node),

@@ -12,14 +12,17 @@ impl View<'_> {
             name: handler.config.name.to_string(),
             app: handler.app.map(str::to_owned),
             mode: handler.config.mode.into(),
+            // The setting `where`.
             place: handler.config.place.configured().into(),
             phase: handler.phase.into(),
             waits: self.waits_for(handler),
             runner: handler.runner.as_deref().map(str::to_owned),
+            // For how long the runner has published other addresses than this node would.
             differs_for_secs: handler.config_mismatch_since.map(|since| self.now.since(since).as_secs()),
             failures_in_a_row: handler.failures_in_a_row,
             failing: handler.is_failing,
             gave_up: handler.gave_up,
+            // What the handler last said that it changed, or why it fails.
             said: handler.words(),
             door: handler.door.map(Into::into),
             last_run: handler.last.map(|run| self.last_run(run, verbose)),
@@ -34,6 +37,7 @@ impl View<'_> {
             ended_secs_ago: run.ended.map(|ended| self.now.since(ended).as_secs()),
             exit: run.exit.as_ref().map(ToString::to_string),
             ok: run.ok,
+            // The output is shown only with `-v`, and only for a run that has failed.
             output: (verbose && !run.ok && run.ended.is_some()).then(|| run.output.to_string()),
         }
     }

@@ -1,4 +1,5 @@
 //! Finds out whether servers that seem to be missing are running, but with another gossip key, label or cluster name.
+//! The *label* is a setting that every gossip message carries, and that must be the same on all servers.
 //!
 //! For example, par1 is listed as failed, and packets from its address cannot be decrypted. `status` then tells the
 //! operator to compare the keys, and does not advise to forget par1.
@@ -18,7 +19,9 @@ use crate::wire;
 pub enum Mismatch<'a> {
     /// The cluster names differ. The text is the log's message.
     Cluster(&'a str),
+    /// Messages from one of these missing servers cannot be decrypted.
     Key(Vec<SocketAddr>),
+    /// Messages from one of these missing servers have another label.
     Label(Vec<SocketAddr>),
     /// The server refuses this node for an unknown reason.
     Refused(JoinEntry<'a>),
@@ -41,7 +44,8 @@ impl fmt::Display for Mismatch<'_> {
     }
 }
 
-/// Looks for signs that running servers have another key, label or cluster name.
+/// Looks for signs that running servers have another key, label or cluster name. The signs are the recent errors that
+/// `throttle`, which limits how often they are logged, remembers.
 pub fn mismatch<'a>(
     now: Instant,
     membership: &'a Membership,
@@ -50,12 +54,14 @@ pub fn mismatch<'a>(
     if let Some(text) = throttle.recent(now, Kind::ForeignCluster) {
         return Some(Mismatch::Cluster(text));
     }
+    // The addresses of the servers that seem to be missing: unreached `join` entries, and failed or suspected members.
     let mut missing: Vec<SocketAddr> = unreached(membership).flat_map(|entry| entry.addrs).copied().collect();
     let unanswering =
         membership.members().filter(|member| matches!(member.state, State::Dead | State::Suspect));
     missing.extend(unanswering.map(|member| member.addr));
     let missing = sorted_set(missing);
 
+    // Whether the last bad message with this error has come from one of them.
     let came_from_missing = |error: wire::Error| {
         let source = throttle.recent_peer(now, Kind::Bad(error.kind()));
         source.is_some_and(|from| {

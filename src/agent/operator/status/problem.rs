@@ -14,7 +14,8 @@ use crate::safety::Reason;
 use crate::safety::ranking::position::Stage;
 use crate::safety::ranking::site::SiteState;
 
-/// Something that `status` reports as wrong. `{:#}` prints it without the advice of a safety rule.
+/// Something that `status` reports as wrong. If a safety rule's reason is part of it, `{:#}` leaves out that reason's
+/// advice.
 pub enum Problem<'a> {
     // Whole sites.
     /// The apps whose sites are in this state. `lacks_text` means that servers answer, but without the text that the check
@@ -22,7 +23,7 @@ pub enum Problem<'a> {
     Sites { state: SiteState, lacks_text: bool, apps: Vec<String> },
     /// A rule has changed the app's desired set, or keeps one of its servers out.
     Safety { app: &'a str, reason: Reason },
-    /// Every app that this node serves is down, apart from those that cannot fail.
+    /// Every app that this node serves is down. Apps without checks, which are always up, do not count.
     AllAppsDown,
     /// The last test of these apps' hand-over has found a fault.
     HandOver { apps: Vec<String> },
@@ -36,7 +37,8 @@ pub enum Problem<'a> {
     NotStartedAt { app: &'a str, node: &'a str },
     /// A running node cannot start the checks of an app.
     Untried { app: &'a str, node: &'a str, cause: Option<String> },
-    /// `node` has another version of the site than the others, and is not kept out of DNS for that.
+    /// `node` has another version of the site than the others, and is not kept out of DNS for that. `alarm` says how it
+    /// differs.
     SiteVersion { app: &'a str, node: &'a str, alarm: &'a str, advice: &'a str },
     /// An operator has set maintenance here, or forced an app up.
     Override(&'a control::Override),
@@ -46,7 +48,7 @@ pub enum Problem<'a> {
     // Primaries and standbys.
     /// The primary is out, and a standby serves in its place.
     StandIn { app: &'a str, standby: StandIn<'a> },
-    /// A read-only standby has no proof that it refuses writes.
+    /// A read-only standby has not refused its last test write, so it may accept real ones.
     Writable { app: &'a str, node: &'a str },
     /// The app has no primary.
     Vacancy { app: &'a str, vacancy: Vacancy<'a> },
@@ -54,23 +56,26 @@ pub enum Problem<'a> {
     Stage { app: &'a str, node: &'a str, stage: Stage },
     /// The standby `node` fails to copy the app's data.
     CopyFailure { app: &'a str, node: &'a str, cause: String },
-    /// This node's configuration names a primary that is not the current one.
+    /// This node's configuration names `named` as the primary, but the current one is `primary`.
     OtherPrimary { app: &'a str, named: &'a str, primary: &'a str },
 
     // Whether this node may make changes.
-    /// This node has never met another. `electorate` is the number of voters, and `awaited` names the missing ones.
+    /// This node has never met another. `electorate` is the number of voters, `awaited` names the missing ones, and
+    /// `port` is the gossip port.
     Alone { electorate: usize, awaited: Box<str>, port: u16 },
-    /// Running servers have another key, label or cluster name. This is as severe as the worst of its consequences.
+    /// Running servers have another gossip key, label or cluster name. The severity is that of the worst problem that
+    /// was found before it, because those probably follow from it.
     Mismatch(&'a Mismatch<'a>, Severity),
     /// A safety rule keeps this node from making changes.
     MayNotAct(&'a Reason),
     /// `alive` of the `electorate` voters are not enough for a quorum. The `awaited` ones have never joined.
     NoQuorum { alive: usize, electorate: usize, awaited: Option<Box<str>> },
-    /// Some entries of `join` were never reached. These have not answered at all.
+    /// Some entries of `join` were never reached. The list has those that have not answered at all, as opposed to
+    /// refusing.
     NotJoined(Vec<JoinEntry<'a>>),
 
     // Servers and their network.
-    /// A member was declared failed `age` ago.
+    /// A member was declared failed `age` ago. `new_address` is set if it now sends from another address.
     Failed { node: &'a str, age: Duration, new_address: Option<IpAddr> },
     /// This server no longer has an address that it should publish.
     LostAddress(IpAddr),
@@ -82,7 +87,7 @@ pub enum Problem<'a> {
     Disk { node: &'a str },
     /// The tags that a running member sends by TCP do not arrive, so a failure of its apps would go unnoticed.
     StatesUnknown { node: &'a str, port: u16 },
-    /// A new server waits for its admission, because no other server has reached its web port yet.
+    /// A new server stays out of DNS, because no other server has reached its web port yet.
     Newcomer { node: &'a str },
 
     // Certificates.
@@ -102,7 +107,8 @@ pub enum Problem<'a> {
     DoorClosed { node: Option<&'a str>, handler: &'a str },
     /// A handler's dry run fails on `node`. `words` is what it printed about the cause.
     Retest { node: &'a str, handler: &'a str, words: String },
-    /// The name servers keep contradicting the handler's successful runs.
+    /// The handler's runs succeed, but the name servers keep answering with other addresses. `fault` says how they
+    /// differ.
     DnsDiffers { handler: &'a str, fault: String },
 
     // The configuration.
@@ -117,6 +123,7 @@ pub enum Problem<'a> {
     Logged(String),
 }
 
+/// What is wrong with a handler.
 #[derive(Clone, Copy)]
 pub enum HandlerFault {
     /// This node no longer runs the handler until a reload.

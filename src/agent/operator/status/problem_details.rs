@@ -11,13 +11,16 @@ use crate::control::{self, target_text};
 use crate::membership::JoinEntry;
 use crate::text::duration;
 
+/// Says that some `join` entries were not reached, with the errors of the first few.
 pub(super) fn not_joined(f: &mut fmt::Formatter<'_>, entries: &[JoinEntry<'_>]) -> fmt::Result {
-    let why = |entry: &JoinEntry<'_>| Some(format!("{}: {}", target_text(entry.target), entry.error?.text));
-    let why = first_few(entries.iter().filter_map(why).collect(), "; ");
+    let error_of =
+        |entry: &JoinEntry<'_>| Some(format!("{}: {}", target_text(entry.target), entry.error?.text));
+    let why = first_few(entries.iter().filter_map(error_of).collect(), "; ");
     f.write_str("some configured servers have not been reached since picored started")?;
     if why.is_empty() { Ok(()) } else { write!(f, " ({why})") }
 }
 
+/// Describes a failed turn, a maintenance, or an app that is forced up. Apps that are forced down are reported as down.
 pub(super) fn of_override(f: &mut fmt::Formatter<'_>, entry: &control::Override) -> fmt::Result {
     let what = entry.app.as_deref().unwrap_or("all apps");
     if entry.failed {
@@ -35,11 +38,13 @@ pub(super) fn of_override(f: &mut fmt::Formatter<'_>, entry: &control::Override)
     optional(f, ": ", Some(&*entry.reason).filter(|reason| !reason.is_empty()))
 }
 
+/// Describes a handler's fault.
 pub(super) fn of_handler(
     f: &mut fmt::Formatter<'_>,
     handler: &control::Handler,
     fault: HandlerFault,
 ) -> fmt::Result {
+    // The cause of a failure: what the handler has printed about it, or else how its last run has exited.
     let exit = handler.last_run.as_ref().and_then(|run| run.exit.as_deref());
     let exit = handler.said.as_deref().or(exit).unwrap_or("no exit");
     let times = handler.failures_in_a_row;
@@ -64,8 +69,10 @@ pub(super) fn of_handler(
     }
 }
 
+/// Says which nodes have other settings than the node `other`, and which settings those may be.
 pub(super) fn of_difference(f: &mut fmt::Formatter<'_>, difference: &SettingDifference<'_>) -> fmt::Result {
     let SettingDifference { part, name, nodes, other } = difference;
+    // The nodes compare only a hash of each part, so the text lists all settings that go into it.
     let (kind, what) = match part {
         HashedPart::Handler => ("handler", "program, mode or apps"),
         HashedPart::DnsNames => ("handler", "DNS_NAME, DNS_ZONE or DNS_TYPES"),

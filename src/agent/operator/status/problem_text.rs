@@ -38,7 +38,8 @@ impl fmt::Display for Problem<'_> {
             Self::Down { app, instance, checks } => {
                 let verdict = instance.verdict.known().unwrap_or(Verdict::Down);
                 write!(f, "{app} is {} at {}", verdict.words(), instance.node)?;
-                // A check's output does not explain a forced state.
+                // `checks` is the summary of the checks, if it is known. It does not explain a state that an operator
+                // has forced.
                 if instance.forced { f.write_str(", forced") } else { optional(f, ": ", *checks) }
             }
             Self::NotStarted { app, checks } => write!(f, "{app} has not come up here: {checks}"),
@@ -50,6 +51,7 @@ impl fmt::Display for Problem<'_> {
             Self::Override(entry) => of_override(f, entry),
             Self::Maint { app, instance } => {
                 write!(f, "{app} is in maintenance at {}", instance.node)?;
+                // `withdrawn_by` is the other node that has set the maintenance, if any.
                 optional(f, ", set on ", instance.withdrawn_by.as_deref())
             }
 
@@ -59,6 +61,8 @@ impl fmt::Display for Problem<'_> {
                 write!(f, "{app}: the standby {node} may accept writes; run `picored doctor` there")
             }
             Self::Vacancy { app, vacancy } => write!(f, "{app}: {vacancy}"),
+            // `bar` says why the server's role forbids it to get visitors. The only other stages that are reported are
+            // those of a primary that has just rebooted.
             Self::Stage { app, node, stage } => match stage.bar() {
                 Some(bar) => {
                     write!(f, "{app}: {node} {bar}, so it stays out of DNS; run `picored doctor` there")
@@ -78,6 +82,7 @@ impl fmt::Display for Problem<'_> {
             ),
 
             // Whether this node may make changes.
+            // `electorate` is the number of voters, and `awaited` names the missing ones.
             Self::Alone { electorate, awaited, port } => write!(
                 f,
                 "no failover yet: 1 of {electorate} alive, waiting for {awaited}; install picored there, and open TCP \
@@ -175,6 +180,7 @@ impl fmt::Display for Problem<'_> {
     }
 }
 
+/// The words that follow the name of a node that cannot start its checks.
 pub fn untried_text(cause: Option<&str>) -> String {
     format!("cannot start its checks: {}", visible(cause.unwrap_or("it is out of processes or memory")))
 }

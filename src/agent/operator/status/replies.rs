@@ -10,6 +10,7 @@ use crate::membership::{Member, State};
 use crate::{control, wire};
 
 impl View<'_> {
+    /// The whole reply. `verbose` adds the single checks, the output of failed runs, and gossip's counters.
     pub fn status(&self, verbose: bool) -> control::Status {
         let members: Vec<&Member> = self.membership.members().collect();
         let apps = self.apps.iter().zip(&self.decisions);
@@ -48,6 +49,8 @@ impl View<'_> {
         status
     }
 
+    /// The published addresses that this machine no longer has, and its gossip address if the peers cannot reach it
+    /// there.
     fn lost_addresses(&self) -> Vec<String> {
         let gossip = self.membership.unreachable_at().map(|addr| addr.ip());
         self.identity.addresses.lost().chain(gossip).map(|addr| addr.to_string()).collect()
@@ -61,6 +64,7 @@ impl View<'_> {
             state: entry.state.into(),
             for_secs: entry.until.map(|(at, _)| at.since(self.now).as_secs()),
             since: entry.at,
+            // `at` is 0 if the date was unknown when the override was set.
             since_secs: if entry.at == 0 { 0 } else { unix_now.saturating_sub(entry.at) },
             by: entry.by.to_string(),
             reason: entry.reason.to_string(),
@@ -73,6 +77,7 @@ impl View<'_> {
 
     fn counters(&self) -> control::Counters {
         let counters = self.membership.counters();
+        // `bad` counts the malformed messages, with one counter for each kind of error.
         let kinds = wire::Error::KINDS.iter().zip(&counters.bad);
         control::Counters {
             packets_in: counters.packets_in,

@@ -1,4 +1,6 @@
-//! The rows of `status` about each server: is it alive, is its app up, is it published, and can it take over.
+//! The rows of `status` about each server: whether it is alive, how its apps are, whether it is published, and whether
+//! it could take over as the runner of the shared jobs. This file also finds the failed retests, which are one reason
+//! why it could not.
 
 use super::problem::Problem;
 use super::view::View;
@@ -12,6 +14,7 @@ use crate::safety::ranking::Verdict;
 use crate::tags::{Name, to_text};
 
 impl<'a> View<'a> {
+    /// The row of one server.
     pub fn server(&self, member: &Member) -> control::Server {
         let is_published = |app: &&AppDecision| {
             let (Some(set), Some(instance)) = (&app.published, app.instance(&member.name)) else {
@@ -26,7 +29,9 @@ impl<'a> View<'a> {
             state: member.state.into(),
             apps: self.decisions.iter().filter_map(|app| self.app_text(member, app)).collect(),
             published: self.decisions.iter().filter(is_published).map(|app| app.name.to_string()).collect(),
+            // `None` if there is no shared job to take over.
             takes_over: shared().next().map(|_| obstacle.is_none()),
+            // Whether all shared handlers have periodic dry runs.
             is_retested: shared().all(|(config, _)| config.retest.is_some()),
             obstacle,
             packet_loss: matches!(self.packet_loss(member), PacketLoss::Heavy { .. }),
@@ -36,6 +41,8 @@ impl<'a> View<'a> {
     /// The state of one app on `member` in words, such as `web down: connection refused`.
     fn app_text(&self, member: &Member, app: &AppDecision) -> Option<String> {
         let status = app.status(app.instance(&member.name)?);
+        // `Kept` is a failing server that stays in DNS because the site needs it. `Held` is a healthy one that has to
+        // wait.
         let placement = match status.placement {
             Placement::Kept => " but kept",
             Placement::Held => " and held out",
@@ -47,6 +54,7 @@ impl<'a> View<'a> {
             _ if status.verdict == Verdict::Well => {
                 return Some([&app.name, " ", status.verdict.words()].concat());
             }
+            // The cause comes from the member's tags, which are current only while it is in contact.
             _ if status.is_heard() => self.cause(&member.name, &app.name),
             _ => None,
         };
@@ -63,6 +71,7 @@ impl<'a> View<'a> {
         if member.tags().has(Name::Retest(name)) {
             return Some(format!("its dry run of {name} fails"));
         }
+        // Each node announces in a tag whether it is able to run the job.
         match Tag::of(member, &tag::key(name, Some(app))).map(|tag| tag.state) {
             None => Some(format!("it has no handler {name} for {app}")),
             Some(Availability::Paused) => Some(format!("its last runs of {name} failed")),

@@ -17,7 +17,9 @@ use crate::time::Instant;
 pub struct View<'a> {
     agent: &'a Agent,
     pub now: Instant,
+    /// The status of each handler's jobs.
     pub handlers: Vec<HandlerStatus<'a>>,
+    /// Set if servers that seem to be missing are running, but with another gossip key, label or cluster name.
     pub mismatch: Option<Mismatch<'a>>,
 }
 
@@ -35,8 +37,8 @@ impl<'a> View<'a> {
         Self { agent, now, handlers: agent.handlers(now), mismatch }
     }
 
-    /// The text of a reason. While servers have another key, label or cluster name, it leaves out the advice, because
-    /// forgetting a missing server would then split a healthy cluster.
+    /// The text of a reason, which usually ends with advice. While there is a `mismatch`, the advice is left out. It
+    /// might be to forget a missing server, and since that server is running, doing so would split the cluster.
     pub fn explain(&self, reason: &dyn Display) -> String {
         if self.mismatch.is_some() { format!("{reason:#}") } else { reason.to_string() }
     }
@@ -54,6 +56,8 @@ impl<'a> View<'a> {
         }
     }
 
+    /// The packet loss of a member: as measured for this node, and as announced for a running peer. Any other counts as
+    /// low.
     pub fn packet_loss(&self, member: &Member) -> PacketLoss {
         if member.name == self.identity.node {
             self.membership.packet_loss().clone()
@@ -73,7 +77,8 @@ impl<'a> View<'a> {
     }
 }
 
-/// Why a server that has returned is not published yet.
+/// Why a server that has returned is not published yet: it has only just come back, or it keeps failing and returning.
+/// `None` if it is not held out.
 pub fn hold(app: &AppDecision, instance: &Instance) -> Option<Reason> {
     let status = app.status(instance);
     if status.placement != Placement::Held {

@@ -26,18 +26,21 @@ pub(super) struct MarksWriter {
 }
 
 impl MarksWriter {
+    /// Notes that the child has ended.
     pub fn handle_end(&mut self, has_succeeded: bool) {
         self.is_running = false;
         self.has_failed = !has_succeeded;
     }
 
+    /// Makes the next pass write the marks even if they have not changed.
     pub fn write_again(&mut self) {
         self.hash = None;
     }
 }
 
 impl HandOver {
-    /// Decides each app's marks. Returns the input for the child if they have changed, and it is not running yet.
+    /// Decides each app's marks. If they have changed and the child is not running, returns the input with which to
+    /// start it.
     pub fn poll_marks(
         &mut self,
         now: Instant,
@@ -61,6 +64,7 @@ impl HandOver {
             self.marks.is_running = true;
             return Some(marks);
         }
+        // The marks are written, so a test that has waited for them can start.
         if self.marks.is_test_waiting && !self.tests.is_running {
             self.marks.is_test_waiting = false;
             self.test_soon(now);
@@ -68,7 +72,8 @@ impl HandOver {
         None
     }
 
-    /// Appends one app's marks to `marks`, if this node serves the app.
+    /// Appends one app's marks to `marks`, if this node serves the app. It also makes a test due if the app's situation
+    /// calls for one.
     fn add_marks_of(
         &mut self,
         now: Instant,
@@ -83,21 +88,25 @@ impl HandOver {
             own.hand_over.visited_until = now + LAST_VISITORS;
         }
         let facts = Local { checks: own.checks.findings(), has_visitors: now < own.hand_over.visited_until };
+        // The mark `Out` makes the web server hand all visitors over.
         let mark = mark(local, facts, &app.instances, &own.policy, &app.overall);
         let was_out = core::mem::replace(&mut own.hand_over.is_out, mark == Mark::Out);
 
+        // Of an app with read-only standbys, every server but the primary is a standby.
         let is_standby = own.policy.has_read_only_standby() && !local.is_only_writer;
         self.marks.is_test_waiting |= own.standby.set_role(is_standby);
+        // No site on this server is prepared for the hand-over, so there is nothing to write or test.
         if !self.has_sites {
             return;
         }
 
-        // When the hand-over begins or ends, the web server may have stopped too, or a peer may have lost picored's line.
+        // Test when the hand-over begins or ends. Whatever has happened to the app may have stopped the web server too,
+        // or removed picored's line from a peer's web server.
         if own.hand_over.is_out != was_out {
             self.test_soon(now);
         }
 
-        // Once all servers are up again, a faulty hand-over may work, so it is tested at once.
+        // A test may have failed only because a server was down. So repeat it as soon as all servers are up again.
         let has_down_server = app.instances.iter().any(|server| !server.is_up());
         if own.hand_over.has_down_server && !has_down_server && own.hand_over.has_fault() {
             self.test_soon(now);
@@ -107,6 +116,7 @@ impl HandOver {
         let takers = takers(local, &app.instances, &own.policy, &app.overall);
         // A failed test is no alarm while no server could take the visitors, or while this one is failing.
         if takers.is_empty() || own.checks.has_just_failed() || local.fault.is_some() {
+            // This restarts the time for which tests must fail before the alarm.
             own.hand_over.excuse();
         }
 

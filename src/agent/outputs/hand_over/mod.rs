@@ -18,10 +18,11 @@ use crate::time::Instant;
 use marks::MarksWriter;
 use schedule::{PAUSE_MAX, TestSchedule};
 
-/// The longest pause while a standby has not refused a test write. It stays out of DNS until a test passes, and status
-/// warns.
+/// The longest pause between tests while a standby has not refused a test write. It stays out of DNS until a test
+/// passes, and `status` warns.
 const PAUSE_WITHOUT_PROOF: Duration = Duration::from_secs(30);
-/// A fault shortens the pause, so that status soon shows a repair, but not below this multiple of the test's duration.
+/// A fault shortens the pause between tests, so that `status` soon shows a repair. But the pause may always be this
+/// many times as long as the last test took, so that slow tests do not keep the server busy.
 const PAUSE_TO_TEST_MIN: u32 = 20;
 
 /// The state of the two children: the one that tests the hand-over, and the one that writes its marks.
@@ -50,6 +51,7 @@ impl HandOver {
         }
     }
 
+    /// Applies the result of a test to each app, and plans the next test.
     fn handle_test(&mut self, now: Instant, message: ProofMessage<'_>, apps: &mut [OwnApp]) {
         for own in apps.iter_mut() {
             self.apply_proof(now, own, message);
@@ -59,6 +61,7 @@ impl HandOver {
         if !self.has_sites && !lacks_proof {
             return; // There is nothing to test until a reload.
         }
+        // The marks are written again after each test, even if they have not changed.
         self.marks.write_again();
 
         let needs_watching = self.marks.has_failed
@@ -72,19 +75,22 @@ impl HandOver {
         }
     }
 
-    /// The marks are written again after each test. So an early test repeats both jobs, whichever has failed.
+    /// Handles a child that has failed, and plans an early test. The marks are written again after each test, so that
+    /// repeats both jobs, whichever has failed.
     fn handle_failure(&mut self, now: Instant, job: HandOverJob, apps: &mut [OwnApp]) {
         for own in apps.iter_mut() {
             own.hand_over.handle_failure(now);
             if job == HandOverJob::Prove {
-                own.standby.handle_test(now, false);
+                let has_refused = false; // A test that has not run gives no proof.
+                own.standby.handle_test(now, has_refused);
             }
         }
         self.tests.plan_early(now, self.pause_max(now, apps));
     }
 
-    /// The longest pause that is allowed now. It is short during a fault, because that may be fixed on another server, and
-    /// nothing would tell this one.
+    /// The longest pause before the next test. It is short during a fault, because the fault may be fixed on another
+    /// server, and nothing would tell this one. A fault does not count while one of the app's servers is down, because
+    /// that may explain it.
     fn pause_max(&self, now: Instant, apps: &[OwnApp]) -> Duration {
         if apps.iter().any(lacks_proof) {
             PAUSE_WITHOUT_PROOF
@@ -99,11 +105,14 @@ impl HandOver {
     fn apply_proof(&self, now: Instant, own: &mut OwnApp, message: ProofMessage<'_>) {
         let SiteProof { protection: found, has_ever_worked, refuses_writes: has_refused, .. } =
             message.site(own.name());
+        // The protection says how well the hand-over works. Without its marks it is broken, even if the test has
+        // passed.
         let protection = if found.works() && self.marks.has_failed { Protection::Broken } else { found };
         own.hand_over.handle_test(now, protection, has_ever_worked);
 
-        // A missing refusal does not count before the read-only mark is written, or just after a failed check: a stopped
-        // web server takes no write either, and has an alarm of its own.
+        // A test write that was not refused is ignored in two cases. The mark that makes the web server refuse may not
+        // be written yet. Or a check has just failed: the web server may have stopped, and then takes no writes either
+        // and has its own alarm.
         if has_refused || !(self.marks.is_test_waiting || own.checks.has_just_failed()) {
             own.standby.handle_test(now, has_refused);
         }
@@ -135,5 +144,6 @@ impl HandOver {
 /// Whether the app needs a test that shows that its web server refuses writes: the last one has failed, or this server
 /// is a standby of the app and has no saved proof.
 fn lacks_proof(own: &OwnApp) -> bool {
+    // Only a primary has a `term`.
     own.standby.lacks_proof() || (own.has_role() && own.role.term.is_none() && !own.role.saved.is_proven)
 }

@@ -5,12 +5,15 @@ use core::time::Duration;
 
 use crate::time::{Instant, earliest};
 
+/// The first pause while something is wrong.
 const PAUSE_MIN: Duration = Duration::from_secs(15);
+/// The pause while all is well, and the limit of the doubling.
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(600);
 
 pub(super) struct TestSchedule {
     /// The time of the next test, if one is planned.
     due_at: Option<Instant>,
+    /// When the last test began.
     pub last_start: Instant,
     pub is_running: bool,
     /// The pause that the next call of `plan_early` takes.
@@ -23,6 +26,7 @@ impl TestSchedule {
         Self { due_at: Some(now), last_start: now, is_running: false, early_pause: PAUSE_MIN }
     }
 
+    /// Makes a test due now, and starts the doubling of the pauses anew.
     pub fn plan_at_once(&mut self, now: Instant) {
         self.due_at = Some(now);
         self.early_pause = PAUSE_MIN;
@@ -64,6 +68,7 @@ impl TestSchedule {
         self.is_running = false;
     }
 
+    /// When to start the next test. `None` while one runs, or if none is planned.
     pub fn deadline(&self) -> Option<Instant> {
         if self.is_running { None } else { self.due_at }
     }

@@ -25,6 +25,7 @@ impl Agent {
         for own in &mut self.apps {
             restore_app(now, own, &saved);
         }
+        // The strains wait for `handle_boot`.
         self.state_file.strains = saved.strains;
         self.identity.addresses = OwnAddresses::restore(&saved.own_addresses);
         self.membership.restore(now, date, saved.membership);
@@ -34,9 +35,12 @@ impl Agent {
         self.operator.out_since =
             saved.out_since.into_iter().map(|(node, unix)| (node, date.past(unix))).collect();
 
+        // Restore the last known state of each instance, so that a change during the restart is logged as one. Those of
+        // the other members come from their saved tags.
         for (app, state) in saved.check_results.iter().take(APPS_MAX) {
             if let Some(state) = AppState::parse(state) {
-                self.transitions.learn(&self.identity.node, app, state, false);
+                let has_settled = false;
+                self.transitions.learn(&self.identity.node, app, state, has_settled);
             }
         }
         let others = self.membership.members().filter(|member| *member.name != *self.identity.node);
@@ -59,9 +63,12 @@ impl Agent {
                 own.checks.begin_grace(now);
                 own.role.handle_boot();
             }
+            // The site may have changed while the server was off.
             self.note_absence(now);
             self.history.has_rebooted = true;
-            self.delivery.handle_reboot(self.membership.members().len() == 1);
+            // Whatever a handler has set up on this machine may be gone.
+            let is_alone = self.membership.members().len() == 1;
+            self.delivery.handle_reboot(is_alone);
         } else {
             self.resume_strains(now, &strains);
         }
@@ -75,6 +82,8 @@ impl Agent {
         for own in &mut self.apps {
             if let Some(strain) = entry_of(strains, own.name()).and_then(|strain| Strain::parse(strain)) {
                 own.checks.resume(now, strain);
+                // The server was kept in DNS despite its failed checks. It stays in for the time that its checks need
+                // to forget failures.
                 if strain == Strain::Kept {
                     own.standing.despite_failures = Damping::resumed(now + own.checks.config().calm_time());
                 }
@@ -90,6 +99,7 @@ fn restore_app(now: Instant, own: &mut OwnApp, saved: &Saved) {
     }
 
     let app = own.name();
+    // `Saved` explains these values.
     let last_failure = entry_of(&saved.last_failures, app).copied();
     let term = entry_of(&saved.terms, app).copied();
     let role = entry_of(&saved.roles, app).cloned();

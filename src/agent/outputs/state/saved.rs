@@ -21,7 +21,8 @@ use crate::{delivery, safety};
 /// The format that is written. Every earlier one is still read.
 pub const FORMAT: u32 = 2;
 
-/// The state file of a new server that waits for its admission.
+/// The state file that the set-up writes for a new server, which stays out of DNS until another server has reached its
+/// web port.
 pub const OF_NEWCOMER: &str = r#"{"v":2,"node":"","is_newcomer":true}"#;
 
 objects! {
@@ -30,12 +31,16 @@ objects! {
     pub struct Saved requires v, node {
         /// The version of the format.
         pub v: u32,
+        /// The name of the node that has written the file.
         pub node: Box<str>,
         /// The fingerprints of the gossip keys. Versions up to 0.7 have not saved them.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub keys: Vec<Box<str>>,
+        /// The member list.
         pub membership: membership::Saved,
+        /// The handlers' records.
         pub delivery: delivery::Saved,
+        /// The voters.
         pub safety: safety::Saved,
         pub overrides: SavedOverrides,
         /// The last state of each local app, so that the log shows a change during a restart.
@@ -47,19 +52,20 @@ objects! {
         /// process cannot know how long it was away.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub acts_since: Option<u64>,
-        /// The apps that need no `grace` after the next start. For a restart in place, these are all that have started.
-        /// Otherwise they are only those that are up but lack their check's text, because no passing check would ever
-        /// end their `grace`.
+        /// The apps that need no `grace` after the next start. For a restart in place, these are all that have come up.
+        /// Otherwise they are only those that answer, but without the text that their check expects. Such an app has
+        /// come up too, but no check would pass and end its `grace`.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub started_apps: Option<Vec<Box<str>>>,
         /// Since when each server has been failed, down or in maintenance, in Unix time. Turns wait for such a server for a
         /// day.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub out_since: Vec<(Rc<str>, u64)>,
-        /// The number of the last failure of each app that has backups.
+        /// For each app with backups, the number by which its servers are ordered. The lowest has gone longest without
+        /// a failure.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub last_failures: Vec<(Rc<str>, u64)>,
-        /// The term of each app for which this server is the only writer.
+        /// The term of each app whose primary this server is.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub terms: Vec<(Rc<str>, u64)>,
         /// This server's role, apart from the term, in each app with read-only standbys.
@@ -80,10 +86,11 @@ objects! {
         /// For each app, which version of the site this server has, and whether that is an old copy.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub copies: Vec<(Box<str>, Box<str>)>,
-        /// For each app, how far the other servers' releases and contents were ahead of this server's when it last served.
+        /// For each app, how far the other servers' versions of the site were ahead of this server's when it last
+        /// served.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub leads: Vec<(Box<str>, Lead)>,
-        /// Set while this server waits for its admission. See `inputs/admission.rs`.
+        /// Set while this server is new, and no other server has reached its web port yet. See `inputs/admission.rs`.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         pub is_newcomer: bool,
     }
@@ -113,6 +120,7 @@ impl Saved {
         }
     }
 
+    /// Reads only the version of the format.
     pub fn format_of(text: &str) -> serde_json::Result<u32> {
         objects! {
             struct Header requires v {
@@ -122,6 +130,7 @@ impl Saved {
         json::read(text).map(|Header { v }| v)
     }
 
+    /// Reads format 1, which differs from the current one only in the part `delivery`.
     fn read_format1(text: &str) -> serde_json::Result<Self> {
         let mut file: Value = json::read(text)?;
         let old = file.as_object_mut().and_then(|parts| parts.remove("delivery")).unwrap_or_default();
@@ -145,19 +154,22 @@ impl Saved {
         }
     }
 
-    /// Whether the server has moved to another cluster since it saved this. Such a state would bring the old members and
-    /// their addresses along.
+    /// Whether the server has moved to another cluster since it saved this state. The state must then be dropped,
+    /// because it would bring the old members and their addresses along.
     pub(crate) fn is_of_another_cluster(&self, config: &membership::Config) -> bool {
+        // How many of the saved members the configuration still names, and how many it does not.
         let Listed { named: still_configured, unnamed: not_configured } = self.membership.listed_in(config);
         if not_configured == 0 {
             return false; // All saved members are still configured, so at most the key has changed.
         }
         if self.keys.is_empty() {
-            // Without the old keys, only the servers can tell, and only if the configuration lists them all.
+            // No keys were saved, so decide by the servers alone. The cluster is another one if the configuration lists
+            // all its servers, and none of the saved members is among them.
             let lists_all_servers =
                 !config.members.is_empty() && config.join.iter().all(|target| target.addr().is_some());
             return still_configured == 0 && lists_all_servers;
         }
+        // The cluster is another one if it has none of the saved keys.
         !config.keys.keys.iter().any(|key| self.keys.contains(&key.fingerprint().into()))
     }
 

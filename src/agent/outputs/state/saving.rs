@@ -20,6 +20,7 @@ impl Agent {
     pub(super) fn state_text(&self, now: Instant) -> String {
         let date = self.wall.date(now);
         let is_restarting = self.operator.overrides.is_restarting;
+        // `is_restarting` means that picored is about to execute itself again, so the next process follows at once.
         let acts_since = if is_restarting { self.rules.acts_since } else { None };
         let out_since = self.operator.out_since.iter();
         let apps = || self.apps.iter();
@@ -53,8 +54,9 @@ impl Agent {
         json::text_in(long_buffer(), &saving)
     }
 
-    /// The apps that the next process should give no time to come up: all that have started if it follows at once, and
-    /// otherwise those whose page lacks the text that the check expects.
+    /// The apps that need no `grace`, the time to come up, in the next process. If that process follows at once, they
+    /// are all that have come up. Otherwise they are those that answer without the text that their check expects,
+    /// because no check would pass and end their `grace`. `None` leaves the field out of the file.
     fn apps_without_grace(&self, now: Instant, is_restarting: bool) -> Option<Vec<Box<str>>> {
         let mut apps = Vec::new();
         for own in self.apps.iter().filter(|own| own.checks.has_started(now)) {

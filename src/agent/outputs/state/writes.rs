@@ -1,7 +1,10 @@
 //! Decides when the state file is written, and takes the result of each write.
 //!
-//! Most changes are written within five seconds. A handler's run and an operator's command are written at once, and the
-//! command gets its reply only afterwards. A text that equals the last one is not written again.
+//! Most changes are written within five seconds. The record of a handler's run and the effect of an operator's command
+//! are written at once, and the command gets its reply only afterwards. A text that equals the last one is not written
+//! again.
+//!
+//! Errors in writing the log are kept here too, because they often have the same cause: a full disk.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -28,7 +31,8 @@ const DISK_ERROR_MAX: usize = 48;
 pub(crate) struct StateFile {
     /// False if the agent runs without a state file.
     exists: bool,
-    /// The text that identifies the current boot.
+    /// The text that identifies the current boot of the machine. It is saved, so that the next process can detect a
+    /// reboot.
     pub(super) boot: Box<str>,
     /// The apps' strains from the file, which wait here until it is known whether the machine has rebooted.
     pub(super) strains: Vec<(Box<str>, Box<str>)>,
@@ -58,6 +62,7 @@ impl StateFile {
         Self { exists: true, changed: true, next_write: now, ..Self::default() }
     }
 
+    /// The message for the operator if the last write has failed.
     pub fn problem(&self) -> Option<String> {
         let why = self.problem.as_ref()?;
         Some(format!("cannot save the state, so a restart would lose recent changes: {why}"))
@@ -77,12 +82,14 @@ impl StateFile {
         self.note_change();
     }
 
+    /// The message for the operator if the log cannot be written.
     pub fn log_problem(&self) -> Option<String> {
         self.log_problem.as_ref().map(|why| format!("cannot write the log: {why}"))
     }
 
     /// Notes that something has changed that may belong in the file.
     pub fn note_change(&mut self) {
+        // Without a state file, there is never anything to write.
         self.changed = self.exists;
     }
 
@@ -92,7 +99,7 @@ impl StateFile {
 }
 
 impl Agent {
-    /// Runs after every input.
+    /// Writes the changes that are not urgent, once their time has come. Runs after every input.
     pub(crate) fn persist_when_due(&mut self, now: Instant) {
         if self.state_file.deadline().is_some_and(|at| at <= now) {
             self.persist_changes(now);
@@ -120,6 +127,7 @@ impl Agent {
         self.write(now, text, Some(DeferredReply { client, message }));
     }
 
+    /// Has the driver write `text`. `reply` is sent when that has ended.
     fn write(&mut self, now: Instant, text: String, reply: Option<DeferredReply>) {
         self.state_file.written_hash = Some(hash(&text));
         self.state_file.next_write = now + WRITE_INTERVAL;
@@ -138,6 +146,7 @@ impl Agent {
             }
             self.reply(client, reply_line(&Done { message }));
         }
+        // The tag `t.disk` changes when writing begins or ceases to fail.
         self.needs_pass |= result.is_err() != self.state_file.problem.is_some();
         match result {
             Ok(()) => self.note_write_succeeded(now),

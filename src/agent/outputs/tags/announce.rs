@@ -9,6 +9,8 @@ use crate::time::Instant;
 impl Agent {
     /// Builds the tags, and announces them if they have changed.
     pub(crate) fn update_tags(&mut self, now: Instant) {
+        // `meta` has the tags that gossip carries. `long` has all tags if they do not fit there, and members fetch it
+        // over TCP.
         let Encoded { meta, long, problem } = self.encoded_tags();
         self.note_tags_problem(now, problem);
         if meta == self.announced_meta {
@@ -23,7 +25,9 @@ impl Agent {
         self.compare_app_tags(now, &node);
     }
 
+    /// Collects all of this node's tags, and fits them into the room that gossip has.
     fn encoded_tags(&self) -> Encoded {
+        // The retired servers that are still members. This node announces them as in maintenance.
         let mut retired: Vec<&str> = self.rules.config.retired.iter().map(|name| &**name).collect();
         retired.retain(|name| self.membership.member(name).is_some());
         let source = TagSource {
@@ -42,13 +46,14 @@ impl Agent {
         tags.encode(&peers)
     }
 
-    /// Keeps the message about tags that do not fit for `status`, and logs it if it is new.
+    /// Stores the message that some tags do not fit, so that `status` shows it. Logs it if it is new.
     fn note_tags_problem(&mut self, now: Instant, problem: Option<String>) {
         if problem == self.operator.tags_problem {
             return;
         }
         if let Some(text) = &problem {
-            let event = self.log_throttle.hit(now, Kind::TagsTooLong, 1, || text.clone());
+            let occurrences = 1;
+            let event = self.log_throttle.hit(now, Kind::TagsTooLong, occurrences, || text.clone());
             self.log_throttled(event);
         }
         self.operator.tags_problem = problem;

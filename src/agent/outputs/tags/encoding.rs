@@ -3,6 +3,9 @@
 //! Gossip carries at most [`META_MAX`] bytes of tags, as *metadata*. A node that has more also offers *long tags*, which
 //! contain all of them and travel over TCP (`wire/README.md`). Its metadata then announces those, and has as much as fits.
 //! Old versions of picored cannot read long tags.
+//!
+//! The tags come in classes. The *needed* ones are those that the safety rules read. Then follow short *hints*, the
+//! *causes*, which explain faults to the operator, and the *fingerprint*, which has hashes of the settings.
 
 use super::{Encoded, OwnTags};
 use crate::limits::{LONG_TAGS_COUNT_MAX, LONG_TAGS_MAX, LONG_TAGS_NODES_MAX, META_MAX, REASON_MAX};
@@ -22,17 +25,20 @@ impl OwnTags {
             return Encoded::without_long_tags(long);
         }
 
-        // 2. The metadata has the needed tags and announces long tags for the rest. A large cluster avoids long tags.
+        // 2. The metadata has the needed tags, and announces long tags for the rest. A large cluster skips this case,
+        // because every member would have to fetch them.
         let needed_tags_fit = size(&self.needed) <= META_MAX;
         let is_large_cluster = peers.len() >= LONG_TAGS_NODES_MAX;
         if needed_tags_fit && !is_large_cluster {
-            let announcing = [&self.needed[..], &[Announcement::entry(&long, false)]].concat();
+            let is_needed = false; // The long tags add nothing that the safety rules need.
+            let announcing = [&self.needed[..], &[Announcement::entry(&long, is_needed)]].concat();
             if size(&announcing) <= META_MAX {
                 return Encoded { meta: self.fit(announcing, META_MAX), long, problem: None };
             }
         }
 
-        // 3. The metadata has the needed tags, and the rest is cut, because long tags are costly or would not be read.
+        // 3. The metadata has the needed tags, and the rest is cut to fit. There are no long tags, because the cluster
+        // is large or has a member of an old version, which would not read them.
         let old: Vec<&Member> =
             peers.iter().copied().filter(|peer| peer.tags().predate_long_tags()).collect();
         let present_old_member = old.iter().copied().find(|member| member.state != State::Left);
@@ -40,13 +46,15 @@ impl OwnTags {
             return Encoded::without_long_tags(self.fit(self.needed.clone(), META_MAX));
         }
 
-        // 4. The needed tags travel as long tags, and the metadata is only an excerpt. That also serves the old members
-        // that have left, because they may return while this node cannot be reached.
+        // 4. The needed tags travel as long tags, and the metadata has only an excerpt of them. The excerpt is chosen
+        // for the members of old versions. That includes those that have left, because they may return while this node
+        // cannot be reached.
         let problem = self.problem_with_excerpt(present_old_member);
         Encoded { meta: self.excerpt(&long, &old, peers.is_empty()), long, problem }
     }
 
-    /// The message for the operator if some members will not get all needed tags.
+    /// The message for the operator if some members will not get all needed tags. Either those do not even fit into the
+    /// long tags, or there is an `old_member`, which cannot read long tags.
     fn problem_with_excerpt(&self, old_member: Option<&Member>) -> Option<String> {
         if size(&self.needed) > LONG_TAGS_MAX {
             return Some(format!(
@@ -72,6 +80,7 @@ impl OwnTags {
             push_if_fits(&mut tags, hint.clone(), max);
         }
 
+        // The causes share the remaining room equally.
         let room_per_cause = (max - size(&tags)) / self.causes.len().max(1);
         for (key, cause) in &self.causes {
             let cause =
@@ -95,6 +104,7 @@ impl Encoded {
     }
 }
 
+/// Appends `tag`, unless the tags would then take more than `max` bytes or be too many.
 pub(super) fn push_if_fits(tags: &mut Vec<Entry>, tag: Entry, max: usize) {
     tags.push(tag);
     if size(tags) > max || tags.len() > LONG_TAGS_COUNT_MAX {

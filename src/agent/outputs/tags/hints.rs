@@ -1,4 +1,4 @@
-//! The short tags that are announced as far as they fit. If the room is short, the last ones are left out.
+//! The *hints*: short tags that are announced as far as they fit. If the room is short, the last ones are left out.
 //! `src/tags.md` says what each one means.
 
 use super::TagSource;
@@ -29,6 +29,7 @@ impl TagSource<'_> {
         }
         self.add_warnings(&mut hints);
         if self.apps.iter().any(|own| own.checks.has_instance()) {
+            // A random number that changes with each start, by which the others see that this node has restarted.
             hints.push(Name::Start.with(&format!("{:x}", self.identity.start)));
         }
         if let Some(end) = self.first_end_of_maintenance() {
@@ -40,11 +41,12 @@ impl TagSource<'_> {
     /// Adds the reasons why the other nodes should not publish this server.
     fn add_publishing_limits(&self, hints: &mut Vec<Entry>) {
         let Self { identity, apps, delivery, .. } = *self;
+        // A new server stays out of DNS until another server has reached its web port.
         if identity.admission == Admission::Awaited {
             hints.push(Name::Newcomer.with("1"));
         }
-        // Peers never add an unintended private address (`view::lacks_publish`). This tag also lets them remove one that
-        // is already published. If the tag does not fit, the address stays.
+        // Announce that this server has no `publish` setting although it needs one. Even without this tag, the peers
+        // never add its private address to DNS. With it, they also remove that address if it is already there.
         if would_publish_private_address(identity, apps, delivery) {
             hints.push(Name::Publish.with(view::UNSET));
         }
@@ -53,6 +55,7 @@ impl TagSource<'_> {
     /// Adds whether this server is the primary or a standby of each app, and how recent its data is.
     fn add_roles(&self, hints: &mut Vec<Entry>) {
         for own in self.apps.iter().filter(|own| own.has_role()) {
+            // Only the primary has a term.
             if let Some(term) = own.role.term {
                 hints.push(Name::Writer(own.name()).with(&term.to_string()));
             }
@@ -67,6 +70,7 @@ impl TagSource<'_> {
             hints.push(Name::Release.with(&release.to_string()));
         }
         for own in self.apps {
+            // The content is a hash of what the app's `version` setting reads, with a number that orders it.
             if let Some(content) = own.site_version.content {
                 hints.push(Name::Content(own.name()).with(&content.to_string()));
             }
@@ -80,12 +84,15 @@ impl TagSource<'_> {
     fn add_backup_hints(&self, hints: &mut Vec<Entry>, own: &OwnApp) {
         let app = own.name();
         hints.push(Name::LastFailure(app).with(&own.last_failure.number().to_string()));
+        // `?` stands in for the cause, which replaces it if there is room.
         if own.data_copy.is_failing() {
             hints.push(Name::CopyFailure(app).with("?"));
         }
+        // This standby has not refused its last test write.
         if own.standby.lacks_proof() {
             hints.push(Name::Writable(app).with("1"));
         }
+        // If this server was the only published one when its turn began, it keeps that place in DNS.
         if !self.is_leaving
             && let Some(place) = turn_tag::kept_place(own, self.overrides)
         {
@@ -96,6 +103,7 @@ impl TagSource<'_> {
     /// Adds what this server says about each app apart from its state, such as its strain.
     fn add_self_reports(&self, hints: &mut Vec<Entry>) {
         for own in self.apps {
+            // A server that has lost all of the app's addresses reports that instead.
             let report =
                 if self.identity.has_lost_all(own) { SelfReport::without_address() } else { own.report() };
             report.write(own.name(), hints);
@@ -106,7 +114,7 @@ impl TagSource<'_> {
     /// that this server refuses visitors.
     fn add_warnings(&self, hints: &mut Vec<Entry>) {
         let Self { apps, delivery, .. } = *self;
-        // A failed dry run is announced even if there is no room for its cause.
+        // A failed dry run is announced even if there is no room for its cause. `?` stands in for the cause.
         for (handler, _) in delivery.failed_retests() {
             hints.push(Name::Retest(handler).with("?"));
         }
@@ -118,6 +126,7 @@ impl TagSource<'_> {
         if let Some(handler) = delivery.closed_door() {
             hints.push(Name::Door.with(handler));
         }
+        // This hash changes when a dry run fails for a new reason. `gist` ignores the words with digits, such as times.
         if let Some(hash) = delivery.failed_retests().map(|(_, words)| gist(words)).reduce(u32::wrapping_add)
         {
             hints.push(Name::RetestHash.with(&format!("{hash:x}")));
@@ -131,7 +140,8 @@ impl TagSource<'_> {
     }
 }
 
-/// Whether this node has only its private gossip address to publish, although one of its apps has public addresses in DNS.
+/// Whether this node has no `publish` setting and a private gossip address, although one of its apps has public
+/// addresses in DNS.
 fn would_publish_private_address(identity: &Identity, apps: &[OwnApp], delivery: &Delivery) -> bool {
     if !identity.publish.is_empty() || !view::is_private(identity.advertise.ip()) {
         return false;

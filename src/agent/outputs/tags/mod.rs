@@ -24,7 +24,7 @@ pub struct TagSource<'a> {
     pub apps: &'a [OwnApp],
     pub delivery: &'a Delivery,
     pub overrides: &'a Overrides,
-    /// The members that the configuration lists as retired. This node announces them as in maintenance.
+    /// The members that the setting `retired` takes out of service. This node announces them as in maintenance.
     pub retired: &'a [&'a str],
     /// Set while this node leaves the cluster. All its apps then appear in maintenance.
     pub is_leaving: bool,
@@ -32,8 +32,8 @@ pub struct TagSource<'a> {
 
 /// Everything that this node has to announce. If the room is short, an earlier field takes precedence over a later one.
 pub struct OwnTags {
-    /// The tags that the safety rules need. The operator's tags come last, and the maintenance of other nodes just
-    /// before them.
+    /// The tags that the safety rules need, and the operator's own tags. If even these do not fit, they are dropped
+    /// from the end: first the operator's tags, and then the maintenance of other nodes.
     needed: Vec<Entry>,
     /// Short tags that are announced as far as they fit.
     hints: Vec<Entry>,
@@ -54,6 +54,7 @@ pub struct Encoded {
 }
 
 impl TagSource<'_> {
+    /// Builds all tags, without regard to the room.
     pub fn collect(&self) -> OwnTags {
         OwnTags {
             needed: self.needed_tags(),
@@ -65,6 +66,7 @@ impl TagSource<'_> {
 }
 
 impl OwnTags {
+    /// Appends hints, which are dropped before the earlier ones if the room is short.
     pub fn add_hints(&mut self, hints: Vec<Entry>) {
         self.hints.extend(hints);
     }

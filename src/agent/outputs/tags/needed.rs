@@ -14,29 +14,35 @@ use crate::tags::{Entry, Name, node_in_maint};
 use crate::view;
 
 impl TagSource<'_> {
+    /// Collects the tags. If they do not all fit, the last ones are dropped.
     pub(super) fn needed_tags(&self) -> Vec<Entry> {
         let Self { identity, apps, delivery, overrides, retired, is_leaving } = *self;
         let node = identity.in_tags();
         let mut tags = node.general_tags();
+        // An estimate: two tags for each app, and a few for the node.
         tags.reserve_exact(2 * apps.len() + 4);
 
         for own in apps.iter().filter(|own| own.checks.has_instance()) {
-            // If the machine has lost one of the app's addresses, announce only the remaining ones.
+            // If the machine has lost one of the app's addresses, announce only the remaining ones. If it has lost all,
+            // the configured ones are announced, and the app as down.
             let remaining =
                 if identity.lost_by(own).is_some() { identity.remaining_for(own) } else { Vec::new() };
             let publish = if remaining.is_empty() { &own.publish } else { &remaining };
             node.add_app(&mut tags, own.name(), &app_value(identity, own, is_leaving), publish);
         }
         for own in apps {
+            // What this node has found as an observer of the app's other servers.
             if let Some(value) = own.observer.tag() {
                 tags.push(Name::Observer(own.name()).with(&value));
             }
         }
 
+        // The handlers' runs, this server's turn, and the maintenance that it has set for other nodes.
         tags.extend(delivery.tags());
         tags.extend(turn_tag::entry(apps, overrides));
         tags.extend(overrides.tags());
-        // The tag of a retired member replaces any maintenance that an operator has set for it.
+        // A retired member is announced as in maintenance for all its apps (`*`). That replaces any maintenance that an
+        // operator has set for it.
         tags.retain(|(name, _)| node_in_maint(name).is_none_or(|node| !retired.contains(&node)));
         tags.extend(retired.iter().map(|node| Name::Maint(node).with("*")));
         tags.extend(node.operator_tags());
@@ -50,6 +56,7 @@ fn app_value(identity: &Identity, own: &OwnApp, is_leaving: bool) -> String {
     let word = if state != AppState::Maint && identity.has_lost_all(own) {
         AppState::Down.as_str()
     } else if state == AppState::Unknown && own.checks.is_untried() {
+        // This node cannot start the app's checks, which makes the other nodes probe the app.
         view::UNTRIED
     } else {
         state.as_str()
@@ -62,6 +69,7 @@ fn app_value(identity: &Identity, own: &OwnApp, is_leaving: bool) -> String {
 pub fn longest(node: &Node<'_>, apps: &[AppConfig], handlers: &[delivery::Config]) -> Vec<Entry> {
     let mut tags = node.general_tags();
     for app in apps.iter().filter(|app| app.check.is_served()) {
+        // This is the longest value of the state.
         node.add_app(&mut tags, &app.check.name, "unknown!", &app.publish);
     }
     let observed = apps.iter().filter(|app| app.policy.outside.is_some());
@@ -76,6 +84,7 @@ pub struct Node<'a> {
     pub cluster: &'a str,
     /// The gossip address, or `None` while it is not known.
     pub gossip: Option<IpAddr>,
+    /// The addresses to publish for the node. If empty, the gossip address is used.
     pub publish: &'a [IpAddr],
     /// The operator's tags. The configuration has left out those that would collide with picored's own.
     pub tags: &'a [(Box<str>, Box<str>)],
@@ -103,6 +112,7 @@ impl Node<'_> {
 }
 
 impl Identity {
+    /// This node's settings that go into its tags.
     pub fn in_tags(&self) -> Node<'_> {
         let gossip = Some(self.advertise.ip().to_canonical());
         Node { cluster: &self.cluster, gossip, publish: &self.publish, tags: &self.tags }

@@ -28,6 +28,8 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Adds, for each app, the problems of its primary and standbys, its faults on this server, and its unwell
+    /// instances.
     pub(super) fn of_roles_and_faults(&'a self, problems: &mut Vec<Problem<'a>>) {
         for (own, decision) in self.apps.iter().zip(&self.decisions) {
             self.of_roles(own, decision, problems);
@@ -48,6 +50,7 @@ impl<'a> View<'a> {
             // If there is no primary, that says enough about a server that lacks the data.
             let is_explained = vacancy.is_some() && stage.lacks_data();
             let is_out_for_role = server.is_barred() && !is_explained;
+            // In these two stages, a primary has booted and has not heard from all its standbys yet.
             let waits_after_reboot = matches!(stage, Stage::Unheard | Stage::Trial);
 
             if may_accept_writes {
@@ -58,6 +61,7 @@ impl<'a> View<'a> {
         }
 
         problems.extend(vacancy.map(|vacancy| Problem::Vacancy { app, vacancy }));
+        // The configuration here names another primary than the current one.
         if let Some((named, primary)) = own.policy.named_primary().zip(decision.primary.as_deref())
             && named != primary
         {
@@ -65,6 +69,8 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Adds two faults of the app on this server: a hand-over that has stopped working, and checks that fail before the
+    /// app has ever come up.
     fn of_local_faults(&'a self, own: &OwnApp, decision: &'a AppDecision, problems: &mut Vec<Problem<'a>>) {
         let app = &*decision.name;
         if own.hand_over.is_lost() {
@@ -77,7 +83,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Adds the instances that are neither down nor well.
+    /// Adds the instances that are not announced as down, but have some other problem.
     fn of_unwell_instances(
         &'a self,
         own: &OwnApp,
@@ -93,6 +99,8 @@ impl<'a> View<'a> {
             let is_suspected = matches!(status.contact, Contact::Suspected | Contact::Silent);
             let is_removed = overall.desired.is_some() && !overall.desires(node);
 
+            // `is_heard` means that the instance's node is in contact. `Untried` says why it announces no check result:
+            // `Dropped` if its configuration no longer has the app, and `NoResources` if it cannot start a check.
             if is_suspected && instance.is_up() && is_removed {
                 problems.push(Problem::Safety { app, reason: Reason::Suspected { node: node.clone() } });
             } else if status.is_heard() && status.cause == VerdictCause::Untried(Untried::Dropped) {
@@ -104,6 +112,7 @@ impl<'a> View<'a> {
             } else if let Some(text) = unreachable_text(&self.identity.node, own, &reports, instance) {
                 problems.push(Problem::Logged(format!("{app}: {text}")));
             }
+            // A server that is held out of DNS is a problem only if it keeps failing and returning.
             if let Some(reason @ Reason::Flaps { .. }) = hold(decision, instance) {
                 problems.push(Problem::Safety { app, reason });
             }
@@ -111,8 +120,8 @@ impl<'a> View<'a> {
     }
 }
 
-/// The problem that all served apps are down. `apps` must leave out those that cannot fail, which would hide that all
-/// others have.
+/// The problem that all apps which this node serves are down. The caller must leave the apps without checks out of
+/// `apps`. Those are always up, so this problem would never be found.
 pub(super) fn all_down<'a>(apps: &mut dyn Iterator<Item = &control::App>) -> Option<Problem<'a>> {
     let mut served = apps.filter(|app| app.state != control::NOT_SERVED).peekable();
     let are_all_down = served.peek().is_some() && served.all(|app| app.state == AppState::Down);
@@ -127,7 +136,8 @@ pub(super) fn of_instances<'a>(app: &'a control::App, me: &str, problems: &mut V
         let checks = (instance.node == me).then_some(&*app.summary);
         problems.push(Problem::Down { app: &app.name, instance, checks });
     }
-    // Maintenance that was set here is reported as an override, with its end and reason.
+    // List the maintenances that another node has set for itself, and those that one node has set for another
+    // (`withdrawn_by`). One that this node has set for itself is reported as an override, with its end and reason.
     let is_set_there =
         |instance: &control::Instance| instance.state == AppState::Maint && instance.node != me;
     for instance in running().filter(|instance| instance.withdrawn_by.is_some() || is_set_there(instance)) {

@@ -12,6 +12,8 @@ use crate::text::alike;
 use crate::view;
 
 impl<'a> View<'a> {
+    /// Adds why this node may not act, the failed members, what the running ones announce, and the `join` entries that
+    /// were not reached.
     pub(super) fn of_cluster(&'a self, problems: &mut Vec<Problem<'a>>) {
         problems.extend(self.rules.may_act.as_ref().err().map(Problem::MayNotAct));
         for member in self.membership.members().filter(|member| member.state == State::Dead) {
@@ -24,6 +26,7 @@ impl<'a> View<'a> {
         for member in self.running_members() {
             self.of_machine(member, problems);
             self.of_site_versions(member, problems);
+            // A new server that stays out of DNS until another server has reached its web port.
             if member.tags().has(Name::Newcomer) {
                 problems.push(Problem::Newcomer { node: &member.name });
             }
@@ -55,6 +58,7 @@ impl<'a> View<'a> {
         if member.link.is_udp_blocked() {
             problems.push(Problem::UdpBlocked { node, port });
         }
+        // The member's tags are too long for gossip, and this node has not been able to fetch the rest of them by TCP.
         if member.heard && member.knowledge() == Knowledge::Partial {
             problems.push(Problem::StatesUnknown { node, port });
         }
@@ -64,6 +68,7 @@ impl<'a> View<'a> {
     fn of_site_versions(&self, member: &'a Member, problems: &mut Vec<Problem<'a>>) {
         for (app, state) in member.tags().each(Name::Copy) {
             let state = CopyState::parse(state).unwrap_or_default();
+            // `alarm` says how the version differs, if that is worth an alarm.
             if let Some(alarm) = state.alarm() {
                 let advice = self.advice_for_copy(state, release_of(member));
                 problems.push(Problem::SiteVersion { app, node: &member.name, alarm, advice });
@@ -76,6 +81,7 @@ impl<'a> View<'a> {
     pub(super) fn of_web_servers(&'a self, problems: &mut Vec<Problem<'a>>) {
         let mut certificates = Vec::new();
         for member in self.running_members() {
+            // This node's own door is reported with its handlers.
             if let Some(handler) = member.tags().get(Name::Door)
                 && member.name != self.identity.node
             {
@@ -84,6 +90,7 @@ impl<'a> View<'a> {
             for (app, why) in member.tags().each(Name::FailingName) {
                 problems.push(Problem::FailingName { app, node: &member.name, why: to_text(why) });
             }
+            // Group the members by the app and the expiry time of its certificate, which is in Unix seconds.
             for (app, until) in member.tags().each(Name::Certificate) {
                 alike::add(&mut certificates, &[app, " ", until].concat(), &member.name, app);
             }

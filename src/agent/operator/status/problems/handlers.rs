@@ -32,7 +32,8 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Adds the unmanaged DNS records. They are listed once for each handler, even if several nodes have found them.
+    /// Adds the DNS records under a handler's names that the handler does not manage, and that therefore get no
+    /// failover. They are listed once for each handler, even if several nodes have found them.
     pub(super) fn of_unmanaged_records(&'a self, problems: &mut Vec<Problem<'a>>) {
         let mut listed = Vec::new();
         for member in self.running_members() {
@@ -46,6 +47,8 @@ impl<'a> View<'a> {
     }
 }
 
+/// Adds one handler's problems on this node: that it makes the server refuse visitors, that it fails, and that its
+/// runner publishes other addresses than this node would.
 pub(super) fn of_handler<'a>(handler: &'a control::Handler, problems: &mut Vec<Problem<'a>>) {
     if handler.door == Some(Door::Closed.into()) {
         problems.push(Problem::DoorClosed { node: None, handler: &handler.name });
@@ -58,6 +61,7 @@ pub(super) fn of_handler<'a>(handler: &'a control::Handler, problems: &mut Vec<P
     }
 }
 
+/// The most serious fault of the handler's runs, if any.
 fn worst_fault(handler: &control::Handler) -> Option<HandlerFault> {
     if handler.gave_up {
         Some(HandlerFault::GaveUp)
@@ -68,6 +72,7 @@ fn worst_fault(handler: &control::Handler) -> Option<HandlerFault> {
     } else if handler.failures_in_a_row > 0 {
         Some(HandlerFault::Failed)
     } else if handler.phase == Phase::Backoff {
+        // The handler pauses although no run has failed, so its last run has asked to be repeated later.
         Some(HandlerFault::Postponed)
     } else {
         None

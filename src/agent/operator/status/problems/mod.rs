@@ -27,7 +27,7 @@ impl<'a> View<'a> {
         self.of_roles_and_faults(&mut problems);
         self.of_node(&status.overrides, &mut problems);
         self.of_first_runs(&mut problems);
-        // These two explain the problems so far by a common cause.
+        // The problems so far may have a common cause, which these two put first.
         self.of_first_server(&mut problems);
         self.of_mismatch(&mut problems);
 
@@ -45,6 +45,7 @@ impl<'a> View<'a> {
             self.of_hand_over(&mut problems);
         }
 
+        // `explain` turns a problem into its sentence.
         let worded = problems.iter().map(|problem| (problem.severity(), self.explain(problem))).collect();
         summary::summarize(status, worded);
     }
@@ -53,6 +54,7 @@ impl<'a> View<'a> {
     /// says so.
     fn of_first_server(&self, problems: &mut Vec<Problem<'a>>) {
         let is_alone = self.membership.members().len() == 1 && self.mismatch.is_none();
+        // `awaited` names the missing servers, and is set only if none of them has ever joined.
         let (Some(awaited), Some(quorum)) = (self.rules.awaited(), self.rules.quorum()) else { return };
         if !is_alone || quorum.has {
             return;
@@ -78,6 +80,8 @@ impl<'a> View<'a> {
     /// Puts the problems that visitors notice first. A degraded site is listed only if nothing else is, because the
     /// problem of its server usually says more.
     fn of_sites(&'a self, problems: &mut Vec<Problem<'a>>) {
+        // Each problem is inserted at the front. So the final order is: the sites that are down, those that lack their
+        // text, the overloaded ones, and then the standbys that serve in place of their primary.
         for app in self.decisions.iter().rev() {
             if let Some(standby) = app.stand_in() {
                 problems.insert(0, Problem::StandIn { app: &app.name, standby });
@@ -91,7 +95,8 @@ impl<'a> View<'a> {
             }
         }
         if problems.is_empty() {
-            problems.extend(self.sites_in(SiteState::Degraded, false));
+            let lacks_text = false;
+            problems.extend(self.sites_in(SiteState::Degraded, lacks_text));
         }
     }
 

@@ -11,16 +11,18 @@ use crate::safety::ranking::Instance;
 impl<'a> View<'a> {
     /// Adds the settings that must be the same on all servers, but are not.
     pub(super) fn of_differing_settings(&'a self, problems: &mut Vec<Problem<'a>>) {
+        // The settings that decide what is published.
         let differences = fingerprint::differences(self.membership.members());
         problems.extend(differences.into_iter().map(Problem::Differs));
 
+        // The `nodes`, checks and alerts. Retired servers keep their old file, and are not compared.
         let setups =
             setup::SetupDifference::among_running(self.membership.members(), &self.rules.config.retired);
         problems.extend(setups.map(|difference| Problem::Logged(difference.to_string())));
     }
 
-    /// Adds the names in `members` and `prefer` that no member has. It waits until all `join` entries are reached,
-    /// because until then a missing server is already reported.
+    /// Adds the server names in the settings `members` and `prefer` that no member has. It waits until all `join`
+    /// entries are reached, because until then a missing server is already reported.
     pub(super) fn of_unknown_names(&'a self, problems: &mut Vec<Problem<'a>>) {
         if !self.rules.is_past_settle() || !self.membership.is_joined() {
             return;
@@ -39,8 +41,8 @@ impl<'a> View<'a> {
         problems.extend(names.into_iter().map(|(key, name)| Problem::NoSuchServer { key, name }));
     }
 
-    /// Detects a `publish` setting that was copied to other servers. They would keep its address published while its
-    /// owner is down.
+    /// Finds a server that publishes another server's address, as happens when a `publish` setting is copied. That
+    /// address would stay in DNS while its owner is down.
     pub(super) fn published_by_others(&'a self) -> Option<Problem<'a>> {
         for app in &self.decisions {
             // The servers that publish their own gossip address, sorted for a binary search.
@@ -55,6 +57,8 @@ impl<'a> View<'a> {
             owners.sort_unstable();
 
             for instance in &app.instances {
+                // Look up each address that this instance publishes, other than its own gossip address, among the
+                // owners.
                 let Some(gossip) = self.gossip_address(instance) else { continue };
                 for &addr in instance.addrs.iter().filter(|addr| **addr != gossip) {
                     let at = owners.partition_point(|(owned, _)| *owned < addr);

@@ -18,6 +18,7 @@ struct Explanation {
     state: String,
     /// What follows the state. Each remark begins with its own punctuation.
     remarks: String,
+    /// The same facts for programs.
     flags: Vec<Flag>,
 }
 
@@ -34,15 +35,17 @@ impl View<'_> {
         let published = own.published(&self.delivery);
         let desired = decision.overall.desired.as_deref();
         let in_sets = union(published.as_deref().unwrap_or_default(), desired.unwrap_or_default());
-        // First the addresses that no instance has any more, then those of the instances.
+        // Start with the addresses in those sets that no instance has any more, and add the addresses of all instances.
         let mut known = difference(&in_sets, &decision.addresses(&|_| true));
         known.extend(decision.instances.iter().flat_map(Instance::addresses));
         known.sort_unstable();
 
+        // What the observers say about the app's servers.
         let reports = Reports::read(own.name(), own.policy.outside, self.membership.members());
         known.iter().map(|entry| self.why_address(own, decision, &reports, entry)).collect()
     }
 
+    /// Explains one address.
     fn why_address(&self, own: &OwnApp, app: &AppDecision, reports: &Reports, entry: &Address) -> WhyAddress {
         let is_desired = app.overall.desired.as_deref().map(|set| contains(set, entry.addr));
         let instance = app.instance(&entry.node);
@@ -59,7 +62,7 @@ impl View<'_> {
             remarks += &remark;
             flags.push(Flag::Pending);
         }
-        // An address counts as well only if there is nothing else to say about it.
+        // An address keeps the flag `Well` only if there is no remark about it.
         flags.retain(|flag| *flag != Flag::Well || remarks.is_empty());
 
         WhyAddress {
@@ -89,6 +92,7 @@ impl View<'_> {
 
         if let Some(text) = unreachable_text(&self.identity.node, own, reports, instance) {
             remarks += &format!("; {text}");
+            // `observer` names a single observer only while they disagree. A silent server has the flag already.
             let observers_agree = unreached(reports, instance).is_some_and(|found| found.observer.is_none());
             if observers_agree && !instance.is_silent() {
                 flags.push(Flag::Unreachable);
@@ -103,6 +107,7 @@ impl View<'_> {
         let jobs = self.delivery.jobs_of(app).filter(|(config, _)| is_own || config.place != Place::SelfOnly);
         let mut states = Vec::new();
         for (config, job) in jobs {
+            // After a change of the settings, such as another DNS name, the record no longer says what is published.
             let published = if job.has_new_settings(config) { None } else { job.record().published.as_ref() };
             states.push(HandlerState {
                 name: &config.name,
@@ -113,6 +118,8 @@ impl View<'_> {
     }
 }
 
+/// Explains an address that no instance has. An address without a node comes from the setting `all_down`, which names
+/// the addresses to publish while all servers are down.
 fn explain_without_instance(entry: &Address) -> Explanation {
     let state = if entry.node.is_empty() {
         "a fallback address of `all_down`".into()
@@ -122,7 +129,8 @@ fn explain_without_instance(entry: &Address) -> Explanation {
     Explanation { state, remarks: String::new(), flags: Vec::new() }
 }
 
-/// The remark on the handlers that are not known to have brought the address into the desired state, if there are any.
+/// The remark that some handlers have not yet added or removed the address as the desired set demands, or are not known
+/// to have. `None` if all have, or if the desired set is unknown.
 fn pending_remark(
     app: &AppDecision,
     instance: Option<&Instance>,

@@ -44,6 +44,7 @@ impl View<'_> {
         Ok(reply_within_limit(&mut why, shorten))
     }
 
+    /// One app's part of the reply.
     fn why_app(&self, own: &OwnApp, decision: &AppDecision) -> WhyApp {
         let jobs = self.handlers.iter().filter(|job| job.app == Some(&decision.name));
         WhyApp {
@@ -67,13 +68,14 @@ impl View<'_> {
         let me = &self.identity.node;
         let is_published = match own.shared_record(&self.delivery).map(Record::addresses) {
             Some(published) => {
-                // A run may have added the server that replaces this one, and failed to remove this one. So a server that
-                // is no longer desired counts as published only while no desired address is.
+                // A run may have added the server that replaces this one, but failed to remove this one. So a server
+                // that is no longer desired counts as published only as long as no desired address is published.
                 let desired = app.overall.desired.as_deref().unwrap_or_default();
                 let has_successor = desired.iter().any(|address| contains(published, address.addr));
                 has_node(published, me) && (has_node(desired, me) || !has_successor)
             }
-            // Without a shared job, the nodes do not agree on what is published. So ask the ranking.
+            // Without a shared job, the nodes do not agree on what is published. So this server counts as published if
+            // it is up without a fault, and the safety rules would choose it. `&[]` makes them decide without any job.
             None => {
                 let ranking = ranking(self.evidence(self.now), &self.delivery, own);
                 app.instance(me).is_some_and(|local| app.status(local).is_fit)
@@ -83,6 +85,7 @@ impl View<'_> {
         self.rules.may_act.is_ok() && is_published
     }
 
+    /// One job's part of the reply. It includes each member's tag for the job, which announces that member's last run.
     fn why_job(&self, job: &HandlerStatus<'_>) -> WhyJob {
         let key = tag::key(&job.config.name, job.app);
         let record = |member: &Member| {
@@ -99,11 +102,14 @@ impl View<'_> {
     }
 }
 
-/// Drops the nodes' run tags and truncates the address lists. Pending changes are kept first.
+/// Shortens a reply that is too long. It drops the members' tags for the jobs, and truncates each app's list of
+/// addresses.
 fn shorten(why: &mut Why) {
     let most = ADDRESSES_MAX / why.apps.len().max(1);
     for app in &mut why.apps {
         app.jobs.iter_mut().for_each(|job| job.records.clear());
+        // Addresses that are desired (`publish`) exactly if they are published (`shown`) sort last, so pending changes
+        // are kept.
         app.addresses.sort_by_key(|address| address.publish.is_some() && address.publish == address.shown);
         app.addresses.truncate(most);
     }

@@ -1,5 +1,7 @@
 //! Describes how a server is, for the reply to `why`. That is its verdict with the cause, such as `down: http 502`, and
 //! whether its picored still answers, as in `up, suspected`.
+//!
+//! `Flagged` is a text, together with the flag that tells programs the same.
 
 use super::Flagged;
 use crate::agent::OwnApp;
@@ -24,6 +26,7 @@ impl View<'_> {
 
         match status.contact {
             Contact::Left => (format!("left the cluster {age} ago"), None),
+            // Another node has put the server into maintenance, so it does not matter whether its picored answers.
             _ if matches!(status.cause, VerdictCause::WithdrawnBy(_)) => (text, None),
             Contact::Silent => (format!("silent: {SILENT}"), Some(Flag::Unreachable)),
             Contact::Failed => {
@@ -54,11 +57,14 @@ impl View<'_> {
                 format!("{words}{by}: its turn to reboot or to run a command{reason}")
             }
             VerdictCause::Maintenance => format!("{words}{by}"),
+            // The remaining causes come from the server's tags, which are current only while its node is in contact.
             _ if !status.is_heard() => words.into(),
             VerdictCause::Forced => format!("forced {words}{by}"),
+            // The three reasons why a running node announces no check result.
             VerdictCause::Untried(Untried::Dropped) => "this app is no longer in its configuration".into(),
             VerdictCause::Untried(Untried::TagsMissing) => "its check results are not arriving".into(),
             VerdictCause::Untried(Untried::NoResources) => untried_text(cause.as_deref()),
+            // The server's checks pass, but its node has been away.
             VerdictCause::Absence => words.into(),
             VerdictCause::Checks => [words, &self.why_checks(own, node, status, cause)].concat(),
         }
@@ -79,6 +85,7 @@ impl View<'_> {
                 + if status.strain.is_some() { ", but some checks have failed lately" } else { "" };
         }
 
+        // For this node's own instance, the current summary of its checks takes the place of the announced cause.
         let cause = cause.map(|cause| {
             if *node == *self.identity.node { self.identity.summary(self.now, own) } else { cause }
         });
@@ -95,11 +102,13 @@ impl View<'_> {
     fn site_version_remark(&self, app: &str, node: &str) -> Option<String> {
         let member = self.membership.member(node)?;
         let state = CopyState::parse(member.tags().get(Name::Copy(app))?)?;
+        // `alarm` says how the version differs, and is `None` if that is not worth mentioning.
         Some(format!(", but it {}; {}", state.alarm()?, self.advice_for_copy(state, release_of(member))))
     }
 }
 
-/// Says when a flaky server returns. The time comes from this node's checks, so a node without checks cannot name it.
+/// Says when a flaky server returns to DNS: once its checks have passed for the *calm time*. That time comes from the
+/// settings of this node's checks, so a node without checks cannot name it.
 fn flaky_outlook(own: &OwnApp) -> String {
     let calm_time = own.checks.config().calm_time();
     let time = if calm_time.is_zero() { "a while".into() } else { duration(calm_time) };
