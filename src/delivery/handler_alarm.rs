@@ -1,8 +1,9 @@
 //! The alarm `handler-failing`, by which a node tells the operator that its own handlers do not work.
 //!
 //! It has four causes: a job keeps failing, an `event` handler keeps failing, the name servers contradict what a job
-//! has published, or some DNS records get no failover. The alarm's *key* lists the handlers, and a new key sends the
-//! alarm again. Each pass calls `review` before it updates the `event` handlers.
+//! has published, or the site's names have *unmanaged* DNS records, which no handler updates and which so get no
+//! failover. A job's `audit` finds the last two by asking the name servers. The alarm's *key* lists the handlers, and a
+//! new key sends the alarm again. Each pass calls `review` before it updates the `event` handlers.
 
 use super::event::{Audiences, Causes};
 use super::handler::{Handler, ModeState};
@@ -22,20 +23,21 @@ pub fn review(outages: &mut Audiences, jobs: &[(&Config, &Job)], event_handlers:
         outages.set_own(EventKind::HandlerFailing, None, &causes.text(), &causes.key);
         return;
     }
-    // A reload or a restart resets the count of failures. So the alarm only ends once the work is done.
+    // No handler keeps failing. But a reload or a restart resets the count of failures, so that proves nothing yet. The
+    // alarm only ends once the work is done.
     if !is_work_done(jobs, event_handlers) {
         return;
     }
 
-    // Records without failover can stay for weeks. They have their own key, so that a handler that fails meanwhile still
-    // raises a new alarm.
+    // Unmanaged records can stay for weeks. They have their own key, so that a handler that fails meanwhile still
+    // raises a new alarm. The arguments are the event, its app (none), its cause and its key.
     match jobs.iter().find_map(|(_, job)| job.audit.unmanaged.as_deref()) {
         Some(records) => outages.set_own(EventKind::HandlerFailing, None, records, UNMANAGED),
         None => outages.set_own(EventKind::HandlerRecovered, None, "", ""),
     }
 }
 
-/// The handlers that keep failing, and then those that succeed without effect.
+/// The handlers that keep failing, and then those whose runs succeed although the name servers do not show the result.
 fn find_causes(jobs: &[(&Config, &Job)], event_handlers: &[&mut Handler]) -> Causes {
     let mut causes = Causes::default();
     for (config, job) in jobs.iter().filter(|(_, job)| job.keeps_failing()) {
@@ -43,6 +45,7 @@ fn find_causes(jobs: &[(&Config, &Job)], event_handlers: &[&mut Handler]) -> Cau
     }
     for handler in event_handlers {
         let ModeState::Events(queue) = &handler.work else { continue };
+        // `gave_up` is set after a fatal exit code.
         if queue.state.retry.gave_up || queue.state.retry.is_failing() {
             add_failure(&mut causes, &handler.config, "", &queue.state);
         }
@@ -55,6 +58,7 @@ fn find_causes(jobs: &[(&Config, &Job)], event_handlers: &[&mut Handler]) -> Cau
     causes
 }
 
+/// Whether no job has a run to make, and no `event` handler has events that it has failed to send.
 fn is_work_done(jobs: &[(&Config, &Job)], event_handlers: &[&mut Handler]) -> bool {
     let has_failed_events = event_handlers
         .iter()

@@ -67,24 +67,28 @@ use serf::coalesce::Coalescer;
 
 /// All handlers of this node. After any `handle_*` call or command, the agent makes a pass.
 pub struct Delivery {
+    /// This node's name.
     me: Rc<str>,
     handlers: Vec<Handler>,
     /// Handlers that a reload removed or replaced, until their runs end.
     retired: Vec<Handler>,
+    /// Asks the peers what their handlers have published and sent.
     fetcher: Fetcher,
     /// Collects member events if there are `serf` handlers.
     member_events: Option<Coalescer>,
     /// What is wrong now. Handlers with `group` and those without it have separate lists.
     outages: Audiences,
-    /// Events that are not part of an outage. They wait here for the next pass.
+    /// Events that the agent has reported with [`Delivery::handle_news`]. They wait here for the next pass.
     news: Vec<Occurrence>,
     /// Whether a child is asking the name servers. One child does that for all jobs.
     is_auditing: bool,
     shutdown: ShutdownState,
+    /// The actions for the agent, and the time of the next pass.
     out: Outbox,
 }
 
 impl Delivery {
+    /// Creates the handlers. `seed` starts the random numbers, which are used for jitter and to choose peers.
     pub fn new(me: Rc<str>, configs: &[Config], seed: u64, now: Instant) -> Self {
         let rng = Rng::new(seed);
         let mut delivery = Self {
@@ -111,7 +115,9 @@ impl Delivery {
         self.retired.retain(|handler| handler.child.is_some());
     }
 
-    /// A push/pull that this node started has succeeded.
+    /// This node has started a push/pull with `peer`, which is gossip's exchange of the whole member list, and it has
+    /// succeeded. `fence` handlers wait for that before they refuse visitors. This has nothing to do with `picored
+    /// sync`.
     pub fn handle_sync(&mut self, peer: SocketAddr) {
         for handler in &mut self.handlers {
             if let ModeState::Fence(fence) = &mut handler.work {
@@ -120,27 +126,28 @@ impl Delivery {
         }
     }
 
-    /// A node has joined, left or moved, or an app has its first result. If that ends an outage, the next pass finds it.
+    /// Takes the event that a node has joined, left or moved, or that an app has its first check result. The next pass
+    /// gives it to the `event` handlers.
     pub fn handle_news(&mut self, event: Occurrence) {
         self.news.push(event);
     }
 
     /// Takes the state of something that only this node knows, such as its quorum. `why` is the cause of an alarm.
     pub fn handle_own_state(&mut self, kind: EventKind, app: Option<&str>, why: &str) {
-        // An open alarm is sent again when its key changes. A node may save lost writes more than once, and each save
-        // should be reported. So that alarm has its text as its key.
+        // An alarm's *key* identifies its cause, and an open alarm is sent again when the key changes. A node may set
+        // aside lost writes more than once, and each time should be reported. So that alarm has its text as its key.
         let key = if kind == EventKind::WritesLost { why } else { "" };
         self.outages.set_own(kind, app, why, key);
     }
 
-    /// Queues an event for `serf` handlers. `member` is `None` if it is no longer in the table.
+    /// Queues an event for `serf` handlers. `member` is `None` if it is no longer in the member list.
     pub fn handle_member(&mut self, now: Instant, event: MemberEvent, node: &str, member: Option<&Member>) {
         if let Some(members) = &mut self.member_events {
             members.push(now, event, node, member.map(serf::line));
         }
     }
 
-    /// `picored sync` for one handler, or for all.
+    /// Takes the command `picored sync` for the handler `name`, or for all handlers.
     pub fn sync(&mut self, now: Instant, name: Option<&str>, force: bool) {
         let named =
             self.handlers.iter_mut().filter(|handler| name.is_none_or(|name| *handler.config.name == *name));

@@ -1,8 +1,11 @@
 //! The handlers' part of a pass: enforces timeouts, and starts the runs that are due.
 //!
 //! The agent calls `Delivery::update` once it has decided on the desired sets. The handlers that change something go
-//! first. The `event` handlers come last, because their messages say what the others have done. They are told of
+//! first. The `event` handlers come after them, because their messages say what the others have done. They are told of
 //! *outages*, which are kept once for each *audience*: the handlers with the setting `group`, and those without it.
+//!
+//! At the end, the periodic dry runs (*retests*) are started, and the *audit*, which asks the name servers whether they
+//! show the published sets.
 
 use super::Delivery;
 use super::event::{Audience, Audiences, OutageFindings, Publication};
@@ -17,6 +20,7 @@ use crate::time::Instant;
 impl Delivery {
     /// Enforces timeouts and starts the runs that are due.
     pub fn update(&mut self, now: Instant, world: &World<'_>) {
+        // Count each program's runs and jobs, for the limits on how many runs may start.
         self.out.pace.count(
             self.handlers.iter().chain(&self.retired).map(|handler| (&handler.config, handler.load())),
         );
@@ -28,8 +32,10 @@ impl Delivery {
     }
 
     fn update_handlers(&mut self, now: Instant, world: &World<'_>) {
+        // The member events that are ready for the `serf` handlers.
         let member_events = self.member_events.as_mut().map(|events| events.flush(now)).unwrap_or_default();
         let mut pass = Pass { now, world, out: &mut self.out };
+        // `retired` are the handlers that a reload has removed, and whose runs have not ended.
         for handler in self.handlers.iter_mut().chain(&mut self.retired) {
             enforce_timeouts(&mut pass, handler);
         }
@@ -44,6 +50,7 @@ impl Delivery {
             self.handlers.iter_mut().partition(|handler| handler.config.mode == Mode::Event);
         update_longest_idle_first(&mut pass, &context, &mut others);
 
+        // The events that the agent has reported since the last pass, such as a node that has joined.
         let news = core::mem::take(&mut self.news);
         if !event_handlers.is_empty() {
             let jobs: Vec<_> = others.iter().flat_map(|handler| handler.jobs()).collect();
@@ -84,8 +91,10 @@ fn update_event_handlers(
     news: &[Occurrence],
 ) {
     let world = pass.world;
+    // This tells the messages what the jobs have published.
     let publication = Publication { world, jobs };
     if world.is_past_settle {
+        // Raise or end the alarm about this node's own handlers.
         super::handler_alarm::review(audiences, jobs, handlers);
     }
 

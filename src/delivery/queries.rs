@@ -15,9 +15,9 @@ impl Delivery {
         self.handlers.iter().flat_map(|handler| handler.status(world)).collect()
     }
 
-    /// Whether no shared job knows its published set yet, as in a new cluster. Without shared jobs: whether any job is in
-    /// that state and was configured recently. While this is so, the caller keeps counting the expected servers as voters,
-    /// even those that do not answer.
+    /// Whether the first run is still to come, as in a new cluster. With shared jobs, that means that none of them
+    /// knows its published set. Without shared jobs, it means that some job was configured recently and does not know
+    /// its set. Until the first run, the agent counts all expected servers as voters, even those that do not answer.
     pub fn awaits_first_run(&self, now: Instant) -> bool {
         let mut shared = self.jobs().filter(|(config, _)| config.place.is_one()).peekable();
         match shared.peek() {
@@ -58,7 +58,7 @@ impl Delivery {
         self.handlers.iter().chain(&self.retired).any(Handler::is_running)
     }
 
-    /// Whether other nodes may be waiting for the result of a run here.
+    /// Whether other nodes may be waiting for the result of a run here. They never wait for a `serf` handler.
     pub fn is_awaited(&self) -> bool {
         self.handlers.iter().any(|handler| handler.config.mode != Mode::Serf && handler.is_running())
     }
@@ -71,6 +71,7 @@ impl Delivery {
 
     /// Whether a leaving node still has events for its `serf` handlers.
     pub fn has_leave_events(&self) -> bool {
+        // Member events are collected for a moment before they reach the handlers' queues.
         let is_collecting = self.member_events.as_ref().is_some_and(|members| members.deadline().is_some());
         if self.shutdown != ShutdownState::Leaving {
             return false;

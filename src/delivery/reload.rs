@@ -1,7 +1,7 @@
 //! Applies a configuration to the handlers, at the start and at each reload.
 //!
-//! A handler with the same name and the same `Config::kind` as before keeps its state. One that is gone is *retired*:
-//! it starts nothing more, but stays until its current run has ended.
+//! A handler with the same name and the same *kind* (its mode and `where`) as before keeps its state. One that is gone
+//! is *retired*: it starts nothing more, but stays until its current run has ended.
 
 use super::Delivery;
 use super::handler::Handler;
@@ -9,7 +9,8 @@ use super::inputs::config::{Config, Mode};
 use crate::time::Instant;
 
 impl Delivery {
-    /// Applies a reloaded configuration. Handlers keep their records and queues, and current runs go on.
+    /// Applies a reloaded configuration. Handlers keep what they know to be published, and their unsent events, and
+    /// current runs go on.
     pub fn reconfigure(&mut self, configs: &[Config], now: Instant) {
         let mut old = core::mem::replace(&mut self.handlers, Vec::with_capacity(configs.len()));
         let mut has_new_event_handler = false;
@@ -19,6 +20,7 @@ impl Delivery {
 
             let mut handler = kept.unwrap_or_else(|| Handler::new(&self.me, config, now));
             handler.reconfigure(&self.me, config, now);
+            // Neighbouring handlers often have nearly the same variables. Sharing the strings saves memory.
             if let Some(previous) = self.handlers.last() {
                 handler.config.share_env(&previous.config);
             }
@@ -26,12 +28,14 @@ impl Delivery {
         }
         self.retire(old);
 
-        // The peers may have had these handlers for longer, so all are asked for their records again.
+        // The peers may have had a new handler for longer, and may already have run it. So all are asked again what
+        // they have published and sent.
         let has_new_shared_job = self.jobs().any(|(config, job)| config.place.is_one() && job.is_new(now));
         if has_new_event_handler || has_new_shared_job {
             self.fetcher.forget_peers();
         }
 
+        // Keep the lists of outages only for `event` handlers, and collect member events only for `serf` handlers.
         self.outages.reconfigure(configs);
         if configs.iter().any(|config| config.mode == Mode::Serf) {
             self.member_events.get_or_insert_default();
@@ -40,6 +44,7 @@ impl Delivery {
         }
     }
 
+    /// Kills the dry runs of the removed `handlers`, and keeps those handlers whose real run is still under way.
     fn retire(&mut self, mut handlers: Vec<Handler>) {
         for handler in &mut handlers {
             handler.cancel_retest(&mut self.out);

@@ -22,9 +22,12 @@ use crate::time::Instant;
 impl Delivery {
     /// Takes in the other nodes' tags. This may change records, so it comes before the decisions.
     pub fn read_tags(&mut self, now: Instant, world: &World<'_>) {
+        // A pass begins here, and computes the time of the next one anew.
         self.out.deadline = None;
         let mut pass = Pass { now, world, out: &mut self.out };
         shared_mut(&mut self.handlers).for_each(|handler| handler.read_tags(&mut pass));
+        // Ask a peer for its records if that is needed. A *replica* is this node's version of a record, and its
+        // `missing` runs are those that a tag has shown and the record lacks.
         let replicas: Vec<_> =
             shared_mut(&mut self.handlers).flat_map(|handler| handler.work.replicas()).collect();
         let keys: Vec<&str> = replicas.iter().map(|(key, _)| *key).collect();
@@ -33,8 +36,8 @@ impl Delivery {
         self.share_published_sets();
     }
 
-    /// Lets neighbouring jobs with equal published sets share one allocation, as sites on the same servers can. The
-    /// decisions then share it too.
+    /// Saves memory. Sites on the same servers have equal published sets, and a set is reference-counted. So a job
+    /// whose set equals that of the previous job gets a reference to that one.
     fn share_published_sets(&mut self) {
         let mut previous = None;
         for job in self.handlers.iter_mut().flat_map(|handler| handler.work.jobs_mut()) {
@@ -58,7 +61,8 @@ impl Delivery {
         }
     }
 
-    /// Takes an outdated version of this node's tags that a peer has. They may be those of the previous process.
+    /// Takes an outdated version of this node's tags that a peer has. They may be from before a restart, and show a run
+    /// that the state file lacks. `meta` has them in encoded form.
     pub fn handle_own_tags(&mut self, now: Instant, unix_now: u64, meta: &[u8]) {
         shared_mut(&mut self.handlers).for_each(|handler| handler.handle_own_tags(now, unix_now, meta));
     }
@@ -75,7 +79,7 @@ impl Delivery {
         tags.map(|(state, tag)| Name::Handler(&state.key).with(&tag.to_string())).collect()
     }
 
-    /// The `h.*` tags at their greatest length, to check that they fit into the metadata.
+    /// The `h.*` tags at their greatest length, to check that they fit into what gossip can carry.
     pub fn tags_max(configs: &[Config]) -> Vec<Entry> {
         let longest = Tag { state: Availability::Running, number: NUMBER_MAX, hash: Hash::Of(u32::MAX) };
         let mut tags = Vec::new();
@@ -86,6 +90,7 @@ impl Delivery {
                 }
                 Mode::Fence => {}
                 Mode::Event => tags.push(tag_entry(config, None, longest)),
+                // The tag of a `serf` handler never shows a run.
                 Mode::Serf => {
                     tags.push(tag_entry(config, None, Tag { number: 0, hash: Hash::Nothing, ..longest }))
                 }

@@ -15,8 +15,10 @@ use crate::tags::Name;
 use crate::time::Instant;
 
 impl Delivery {
+    /// Starts the dry runs that are due, and kills those that are no longer wanted.
     pub(super) fn start_retests(&mut self, now: Instant, world: &World<'_>) {
-        // The last time at which a peer's settings or secrets changed.
+        // The last Unix time at which a peer's settings or secrets changed. A new key on a peer may mean that this
+        // node's key is revoked, so it triggers a dry run.
         let changes = world.others().filter_map(|member| member.tags().get(Name::Changed)?.parse().ok());
         let last_change = changes.max().unwrap_or(0);
 
@@ -45,9 +47,12 @@ impl Delivery {
     fn try_retest(&mut self, now: Instant, world: &World<'_>, handler_index: usize, app_index: usize) {
         let Handler { config, child, .. } = &self.handlers[handler_index];
         let app = config.apps.get(app_index).map(|app| &**app);
+        // Wait while a real run is under way, while this node has just started and does not know its peers, or while
+        // there is nothing to publish.
         if child.is_some() || !world.is_past_settle || lacks_addresses(world, config, app) {
             return;
         }
+        // Dry runs count towards the limits on how often the handler's program starts.
         if let Err(until) = self.out.pace.admit(now, config, Purpose::Retest) {
             Pass { now, world, out: &mut self.out }.wake_at(until);
             return;
@@ -56,6 +61,7 @@ impl Delivery {
         let test = TestRequest { handler: &config.name, event: None, app, node: None, sends: false };
         let Ok(mut run) = self.test_run(now, world, test) else { return };
         let Handler { retest: Some(retest), config, .. } = &mut self.handlers[handler_index] else { return };
+        // These two tell `picored-dns` how much of the provider's rate limit the run may use.
         run.set("PICORED_PURPOSE", Purpose::Retest.as_str().into());
         run.set("PICORED_SHARE", self.out.pace.share(config));
         retest.start(&mut Pass { now, world, out: &mut self.out }, config, run);

@@ -24,13 +24,15 @@ impl Delivery {
         }
     }
 
-    /// Notes that the machine has booted since the state file was written, so whatever a `sync` handler set up on it
-    /// may be gone. A shared handler writes elsewhere, unless this node `is_alone`.
+    /// Notes that the machine has booted since the state file was written. Whatever a `sync` handler had set up on this
+    /// machine may be gone, so its jobs run again. A shared handler is assumed to write somewhere else, such as to DNS,
+    /// unless this node `is_alone` in its cluster.
     pub fn handle_reboot(&mut self, is_alone: bool) {
         for Handler { config, work, .. } in &mut self.handlers {
             let writes_here = config.mode == Mode::Sync && (is_alone || !config.place.is_one());
             if writes_here {
                 for job in work.jobs_mut() {
+                    // This names no address, and only marks the record as uncertain, which makes a run due.
                     job.replica.record.doubt(&[]);
                 }
             }
@@ -38,7 +40,8 @@ impl Delivery {
     }
 }
 
-/// The part of the state file, which reads back as [`Saved`]. It does not change with time alone.
+/// Writes the handlers' part of the state file, which is read back as [`Saved`]. The text has no ages or other values
+/// that change just because time passes.
 impl Serialize for Delivery {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let outages = self.outages.main.saved();
@@ -47,6 +50,7 @@ impl Serialize for Delivery {
         if !outages.is_empty() {
             saved.serialize_field("outages", &outages)?;
         }
+        // There is a second list of outages if some `event` handlers have the setting `group` and others do not.
         if let Some(grouped) = &self.outages.second {
             saved.serialize_field("grouped_outages", &grouped.saved())?;
         }

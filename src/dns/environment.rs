@@ -1,4 +1,4 @@
-//! The handler's variables.
+//! The environment variables of `picored-dns`: the operator's settings, and the `PICORED_*` variables from the daemon.
 
 use std::collections::BTreeMap;
 
@@ -20,14 +20,17 @@ impl Environment {
         self.even_if_empty(name).filter(|value| !value.is_empty())
     }
 
+    /// The value of a variable. Unlike [`Environment::get`], this tells an empty variable from an unset one.
     pub fn even_if_empty(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
 
+    /// The words of a variable, which are separated by white space.
     pub fn list(&self, name: &str) -> Vec<&str> {
         self.get(name).unwrap_or_default().split_ascii_whitespace().collect()
     }
 
+    /// Whether the variable is `1`.
     pub fn is_on(&self, name: &str) -> bool {
         self.get(name) == Some("1")
     }

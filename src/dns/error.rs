@@ -20,6 +20,7 @@ pub struct Error {
     pub retry_after: Option<Duration>,
 }
 
+/// The kind of an error, which decides the exit code and whether the run goes on.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum ErrorClass {
     /// The request was refused, and repeating it would not help.
@@ -34,8 +35,9 @@ pub enum ErrorClass {
     OutOfTime,
     /// The API's answer is larger than we read.
     TooLarge,
-    /// The addresses must not be published.
+    /// The addresses that the run was given must not be published, for example because all of them are private.
     BadAddresses,
+    /// One of the handler's settings is invalid.
     BadSetting,
 }
 
@@ -60,7 +62,8 @@ impl Error {
         self
     }
 
-    /// The handler's exit code. All but 1 are from sysexits.h.
+    /// The handler's exit code. Those other than 1 are from sysexits.h: 65 is EX_DATAERR, 75 is EX_TEMPFAIL, and 78 is
+    /// EX_CONFIG.
     pub fn exit_code(&self) -> u8 {
         match self.kind {
             ErrorClass::Refused | ErrorClass::Unauthorized => 1,
@@ -78,7 +81,7 @@ impl Error {
         self.kind == ErrorClass::Refused && self.status == Some(404)
     }
 
-    /// Whether the run should go on with its other writes.
+    /// Whether the API has refused only this one write, so that the run should go on with its other writes.
     pub fn affects_one_write(&self) -> bool {
         self.status.is_some() && matches!(self.kind, ErrorClass::Refused | ErrorClass::Busy)
     }

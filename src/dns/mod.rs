@@ -1,6 +1,6 @@
-//! `picored-dns PROVIDER` is the handler for the DNS providers that have an HTTP API. The scripts in `etc/handlers` start
-//! it, and list its settings. `README.md` in this folder follows one run through the files.
-//! `picored-dns post` lends the HTTP client to the webhook handler.
+//! `picored-dns PROVIDER` is the handler for the DNS providers that have an HTTP API. The scripts in `etc/handlers`
+//! start it, and list its settings. `README.md` in this folder follows one run through the files. A second command,
+//! `picored-dns post`, sends the webhook handler's request on a server without curl.
 
 mod account;
 mod api;
@@ -27,9 +27,10 @@ use crate::driver::os::exit;
 use environment::Environment;
 use report::RunReport;
 
-/// Returns the exit code.
+/// Runs the command that the first argument names, and returns the exit code.
 pub fn main() -> u8 {
     let word = std::env::args_os().nth(1).unwrap_or_default();
+    // `profile` has the facts about a provider, and `connect` creates the adapter for its API.
     if let Some((profile, connect)) = providers::ALL.into_iter().find(|(profile, _)| word == profile.name) {
         let environment = Environment::of_process();
         let report = RunReport::new(profile, &environment);

@@ -1,7 +1,8 @@
 //! Compares the wanted addresses with what the zone's name servers answer, which costs no request at the provider.
 //!
-//! They may lag behind the API. So their answer is only trusted for a *resync*, a periodic run that has no change to make
-//! and only compares. Even that asks them only if the provider's rate limit leaves it no requests.
+//! They may lag behind the API. So their answer is only trusted for a *resync*, a periodic run that has no change to
+//! make and only compares. A resync normally uses the API too, and only asks the name servers if the provider's rate
+//! limit leaves it no requests.
 
 use core::net::IpAddr;
 
@@ -18,7 +19,8 @@ use crate::dns::settings::Settings;
 /// How the name servers' answers compare with the wanted addresses.
 #[derive(Default)]
 pub struct NameServerSurvey {
-    /// The names of `DNS_NAME` that are not known to be right.
+    /// The names of the setting `DNS_NAME` that are still in question: their records are wrong, or the name servers
+    /// gave no usable answer.
     pub open: Vec<String>,
     /// The records of the names that are known to be wrong.
     records: Vec<Record>,
@@ -26,15 +28,18 @@ pub struct NameServerSurvey {
     plan: WritePlan,
 }
 
+/// What the name servers say about one name.
 enum NameAnswer {
     /// The name that has the addresses, and its records.
     Records(String, Vec<Record>),
     /// The name is a CNAME of another name in `DNS_NAME`, so it is right whenever that one is.
     Follows,
+    /// There is no answer, or it says nothing about the records that the handler manages.
     Unknown,
 }
 
 impl NameServerSurvey {
+    /// Asks for all of the handler's names, within a fifth of the run's time.
     pub fn new(profile: &Profile, settings: &Settings, wanted: &WantedRecords) -> Self {
         let mut client = DnsClient::for_time(settings.timeout / 5);
         let mut survey = Self::default();
@@ -51,6 +56,7 @@ impl NameServerSurvey {
 
     /// Notes whether `name` is right. `owner` has the `records`: it is `name`, or the target of its CNAME.
     fn compare(&mut self, name: &str, owner: String, records: Vec<Record>, wanted: &WantedRecords) {
+        // The real zone is unknown here, so `owner` is passed both as the zone and as its only name.
         match plan(&owner, core::slice::from_ref(&owner), &records, wanted) {
             Ok(plan) if plan.changes.is_empty() => {}
             Ok(plan) => {
@@ -70,7 +76,7 @@ impl NameServerSurvey {
         if wrong.is_empty() { None } else { Some(account::hash(wrong)) }
     }
 
-    /// Reports what a real run would change.
+    /// For a dry run: reports what a real run would change.
     pub fn pretend(&self, wanted: &WantedRecords, report: &RunReport) {
         let mut records = self.records.clone();
         for step in self.plan.set_steps(&wanted.ttl) {
@@ -80,7 +86,8 @@ impl NameServerSurvey {
     }
 }
 
-/// Asks the name servers for the addresses of `name`. A CNAME is only followed with `DNS_FOLLOW_WWW`.
+/// Asks the name servers for the addresses of `name`. A CNAME is only followed from `www.NAME` to `NAME`, and only with
+/// the setting `DNS_FOLLOW_WWW`.
 fn ask(
     client: &mut DnsClient,
     profile: &Profile,

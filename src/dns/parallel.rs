@@ -8,11 +8,13 @@ use mio::{Events, Interest, Poll, Token, Waker};
 use rustix::process::Signal;
 use signal_hook_mio::v1_0::Signals;
 
+/// The two events that [`is_signalled`] waits for: a signal, and the end of the work.
 const SIGNAL: Token = Token(0);
 const DONE: Token = Token(1);
 
-/// Calls `work` for each item, beginning at `first`. The first free thread takes the next item, so one that hangs holds
-/// up no other. Without room for more threads, this one does it all.
+/// Calls `work` for each item on up to `threads` threads, and returns the results in the order of the items. The work
+/// begins at the index `first` and wraps around. Each thread takes the next item when it is free, so an item that hangs
+/// holds up no other. If no thread can be started, the calling thread does all the work.
 pub fn each<T: Sync, R: Send>(
     items: &[T],
     threads: usize,
@@ -46,6 +48,7 @@ pub fn each<T: Sync, R: Send>(
 
 /// Runs `work`. On a signal, the process ends with the exit code that `interrupted` returns.
 pub fn until_signal<R>(work: impl FnOnce() -> R, interrupted: impl FnOnce() -> u8 + Send) -> R {
+    // If the watch for signals cannot be set up, the work runs without it.
     let Ok(mut poll) = Poll::new() else { return work() };
     let Ok(waker) = Waker::new(poll.registry(), DONE) else { return work() };
 
@@ -55,7 +58,7 @@ pub fn until_signal<R>(work: impl FnOnce() -> R, interrupted: impl FnOnce() -> u
                 std::process::exit(interrupted().into());
             }
         };
-        // Without this thread, a signal ends the process without a message.
+        // If the thread cannot be started, a signal still ends the process, only without a message.
         let _ = thread::Builder::new().spawn_scoped(scope, watch);
 
         let result = work();
@@ -64,7 +67,7 @@ pub fn until_signal<R>(work: impl FnOnce() -> R, interrupted: impl FnOnce() -> u
     })
 }
 
-/// Waits for a signal, or for the end of the work.
+/// Waits for a signal, or for the end of the work. Returns true if it was a signal.
 fn is_signalled(poll: &mut Poll) -> std::io::Result<bool> {
     let mut signals = Signals::new([Signal::HUP, Signal::INT, Signal::TERM].map(Signal::as_raw))?;
     poll.registry().register(&mut signals, SIGNAL, Interest::READABLE)?;
@@ -74,7 +77,7 @@ fn is_signalled(poll: &mut Poll) -> std::io::Result<bool> {
     Ok(events.iter().any(|event| event.token() == SIGNAL))
 }
 
-/// A panic aborts the process, so no lock is ever poisoned.
+/// Locks `mutex`. A panic aborts the process, so no lock is ever poisoned.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

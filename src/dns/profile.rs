@@ -8,6 +8,7 @@ use crate::dns::records::Zone;
 /// The highest TTL (RFC 2181, 8).
 pub const TTL_MAX: u32 = i32::MAX as u32;
 
+/// One provider's constants. Each adapter in `providers/` has one.
 pub struct Profile {
     /// The handler's name.
     pub name: &'static str,
@@ -16,30 +17,38 @@ pub struct Profile {
     /// Reads the messages and codes in the body of an error.
     pub reasons: fn(&[u8]) -> serde_json::Result<Vec<String>>,
 
+    /// The name of the variable that overrides `default_url`, the API's address.
     pub url_setting: &'static str,
     pub default_url: &'static str,
+    /// Whether the API's URL must use HTTPS, unless its host is a loopback address.
     pub needs_https: bool,
+    /// The name of the variable that has the token.
     pub token_setting: &'static str,
     /// The header for the token, and what precedes the token in it.
     pub authorization: (&'static str, &'static str),
-    /// Sentences about what to check if the token is refused, or a zone is not found.
+    /// What the operator should check if the token is refused.
     pub token_advice: &'static str,
+    /// What the operator should check if a zone is not found.
     pub zone_advice: &'static str,
 
+    /// The default of `DNS_TTL`, in seconds.
     pub default_ttl: u32,
+    /// The TTLs that the provider accepts, in seconds.
     pub ttl_range: RangeInclusive<u32>,
     pub existing_ttl: ExistingTtl,
     /// The default of `DNS_TIMEOUT`.
     pub timeout_secs: u32,
     pub lookup: Lookup,
+    /// How many zones are updated at the same time.
     pub zones_at_once: usize,
     /// Whether each zone has its own limit of writes. If so, a refused write says nothing about other zones.
     pub limits_writes_by_zone: bool,
-    /// The name servers may answer with a proxy's addresses.
+    /// Whether the provider can put its own proxy in front of a name, as Cloudflare does. Its name servers then answer
+    /// with the proxy's addresses.
     pub has_proxy: bool,
 }
 
-/// What happens to a TTL other than `DNS_TTL`.
+/// What happens to an existing record whose TTL is not that of the setting `DNS_TTL`.
 #[derive(Clone, Copy, PartialEq)]
 pub enum ExistingTtl {
     Replaced,
@@ -51,7 +60,9 @@ pub enum ExistingTtl {
 /// How zones are found.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Lookup {
+    /// All of the account's zones are listed.
     ByList,
+    /// The API is asked for each zone by its name.
     ByName,
     /// From the list of zones, or else by name.
     Both,

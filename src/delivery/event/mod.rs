@@ -63,13 +63,15 @@ use role::Role;
 /// The state of one `event` handler.
 #[derive(Default)]
 pub struct EventQueue {
+    /// The last run, the failures, and what the next run is waiting for.
     pub state: RunState,
     role: Role,
 
     // What has been sent, by any node.
     /// The last alert about each subject.
     pub log: AlertLog,
-    /// Each node's last run, to which the log refers. Its published set is unused in this mode.
+    /// The number of each node's last run. The log refers to the runs by these numbers. Jobs use the same type and also
+    /// keep their published set in it, which is unused here.
     pub replica: Replica,
     /// The highest run number in any node's tag or log.
     highest_run_number: u32,
@@ -100,6 +102,7 @@ impl EventQueue {
         Self { state: RunState::new(config, None), replica, ..Self::default() }
     }
 
+    /// Applies a reloaded configuration. A handler that had paused or given up after failures tries again.
     pub fn reconfigure(&mut self, config: &Config) {
         self.backlog.reconfigure(config, &self.replica.me);
         self.state.retry.resume();
@@ -113,17 +116,21 @@ impl EventQueue {
         findings: Option<OutageFindings<'_>>,
     ) -> Option<Run> {
         let config = handler.config;
+        // `sends_all` is true on the runner, and on every node if the handler is not shared.
         let was_responsible = self.sends_all(config);
         let runner = self.update_role(pass, handler);
 
         let findings = findings?;
         for event in findings.events {
-            // An app's first check result is only reported by a node that was already the runner when it came.
+            // `app-up` for an app's first check result ends no outage. A node only queues it if it was already the
+            // runner before this pass. `Due::UnlessSent` drops the event again if the log shows that another node has
+            // sent it.
             if was_responsible || !event.is_first_result() {
                 self.enqueue(pass, config, event.clone(), Due::UnlessSent);
             }
         }
 
+        // The handler has `where: one`, so nodes of old versions may have sent some of the events.
         if config.place.is_one() {
             self.read_old_versions(pass.world);
         }
@@ -133,13 +140,15 @@ impl EventQueue {
         self.next_run(pass, handler, findings, runner)
     }
 
-    /// Adds `event` to the backlog. A handler that has given up collects no events, unless other nodes share it.
+    /// Adds `event` to the backlog. A handler that has exited with a fatal code has *given up* on this node until a
+    /// reload. It then collects no events, unless it is shared with other nodes (`where: one`).
     fn enqueue(&mut self, pass: &Pass<'_>, config: &Config, event: Occurrence, due: Due) {
         if config.place.is_one() || !self.state.retry.gave_up {
             self.backlog.push(pass, config, &self.log, event, due);
         }
     }
 
+    /// Whether the backlog has events that a run has failed to send.
     pub fn has_failed_events(&self) -> bool {
         self.backlog.has_failed_events()
     }

@@ -1,4 +1,5 @@
-//! Works through an `event` handler's backlog, until some events need a run or have to wait.
+//! Works through an `event` handler's *backlog*, its queue of unsent events, until some events need a run or have to
+//! wait.
 //!
 //! Each round drops what is obsolete, adds what the log of sent alerts lacks, and asks `schedule.rs` for the next
 //! *batch*: the events that go into one message. A batch that the handler does not want is only entered into the log,
@@ -26,10 +27,12 @@ impl EventQueue {
         // The loop repeats only after a batch that needed no run. The limit is a safeguard.
         for _ in 0..HANDLER_QUEUE_MAX + SENT_ALERTS_MAX {
             self.prune_backlog(pass, config, runner);
+            // A run is under way.
             if self.in_flight.is_some() {
                 break;
             }
 
+            // Queue the missed alarms, the corrections and the reminders.
             self.reconcile(pass, config, findings);
             self.remind(pass, config, findings.outages);
 
@@ -49,7 +52,8 @@ impl EventQueue {
         None
     }
 
-    /// Drops the events that are obsolete or too old. Lost events are reported, unless another node is the runner.
+    /// Drops the events that are obsolete or too old. Events that are dropped unsent are reported in picored's log,
+    /// unless another node is the runner and so is responsible for them.
     fn prune_backlog(&mut self, pass: &mut Pass<'_>, config: &Config, runner: Option<&str>) {
         let lost = self.backlog.prune(pass, config, &self.log);
         let is_left_to_runner = !self.sends_all(config) && runner.is_some();
@@ -58,10 +62,11 @@ impl EventQueue {
         }
     }
 
-    /// Notes that nothing is left to send. If another node's run was the last and has succeeded, that node has taken over
-    /// whatever failed here.
+    /// Notes that nothing is left to send. If the newest run was another node's and has succeeded, that node has sent
+    /// the events that failed here, so this node has nothing left to retry.
     fn become_idle(&mut self, pass: &mut Pass<'_>, config: &Config) {
         let newest = self.replica.record.newest_run();
+        // A run has a hash only once it has succeeded.
         let is_taken_over = newest.is_some_and(|(node, run)| *node != self.replica.me && run.hash.is_some());
         if is_taken_over {
             self.state.retry.nothing_due(pass.now, config.place);

@@ -27,6 +27,7 @@ pub struct Publication<'a> {
 #[derive(Clone, Copy)]
 pub struct PublishedServer<'a> {
     publication: Publication<'a>,
+    /// The app, with the safety rules' decisions. Its field `overall` has the decisions of all its handlers together.
     pub app: &'a AppDecision,
     pub instance: &'a Instance,
 }
@@ -38,12 +39,13 @@ pub struct Pool {
 }
 
 impl<'a> Publication<'a> {
+    /// The jobs that publish `app`. Handlers with `where: self` are left out, because they publish only this node.
     pub fn jobs_of(self, app: &'a str) -> impl Iterator<Item = (&'a Config, &'a Job)> {
         let jobs = self.jobs.iter().copied();
         jobs.filter(move |(config, job)| *job.app == *app && config.place != Place::SelfOnly)
     }
 
-    /// The handler's apps that another handler publishes.
+    /// Those apps of the `event` handler `config` that some job publishes.
     pub fn apps(self, config: &'a Config) -> impl Iterator<Item = &'a AppDecision> {
         let has_job = move |app: &'a AppDecision| self.jobs_of(&app.name).next().is_some();
         self.world.apps.iter().filter(move |app| config.has_app(&app.name) && has_job(app))
@@ -74,6 +76,7 @@ impl<'a> Publication<'a> {
         self.jobs_of(&app.name).filter_map(|(_, job)| job.record().published.as_deref())
     }
 
+    /// Whether `name` is a handler that publishes addresses.
     pub fn has_handler(self, name: &str) -> bool {
         self.jobs.iter().any(|(handler, _)| *handler.name == *name)
     }
@@ -109,7 +112,8 @@ impl<'a> PublishedServer<'a> {
         self.app.stand_in().filter(|standby| *standby.primary == *self.instance.node && self.is_removed())
     }
 
-    /// Whether its site answers although its picored has failed.
+    /// Whether the server's site answers although its picored has failed. The verdict `Unchecked` means that the app
+    /// answers at its public address.
     pub fn still_serves(&self) -> bool {
         let status = self.status();
         status.contact == Contact::Failed && status.verdict == Verdict::Unchecked
@@ -120,7 +124,8 @@ impl<'a> PublishedServer<'a> {
         self.instance.member.is_running() && self.instance.may_be_up()
     }
 
-    /// Whether the server is published and should not be, or the reverse.
+    /// Whether the server is published and should not be, or the reverse. A server that `publish_max` keeps out does
+    /// not lag.
     pub fn lags(&self) -> bool {
         if self.is_expected() { !self.is_published() && !self.is_backup() } else { !self.is_removed() }
     }
@@ -128,6 +133,8 @@ impl<'a> PublishedServer<'a> {
     /// Whether DNS will probably follow the server's state soon, or its checks have no result yet.
     fn is_pending(&self) -> bool {
         let world = self.publication.world;
+        // Waiting is useless if the server stays in DNS on purpose, if this node lacks a quorum, or if a handler fails
+        // and no other node is likely to do better.
         let is_stuck = self.still_serves()
             || world.lacks_quorum()
             || self.jobs().any(|(handler, job)| job.is_stuck(handler, world));
@@ -151,6 +158,7 @@ impl<'a> PublishedServer<'a> {
     /// Why DNS has not followed the server's state yet.
     pub fn obstacle(&self) -> String {
         if let Some(reason) = self.blocking_rule() {
+            // `{:#}` prints the reason without its advice.
             return format!("{reason:#}");
         }
         for (handler, job) in self.jobs() {
@@ -163,6 +171,7 @@ impl<'a> PublishedServer<'a> {
         format!("{} has not confirmed it yet", handlers.join(" or "))
     }
 
+    /// The safety rule that keeps DNS from following the server's state, if any.
     fn blocking_rule(&self) -> Option<&Reason> {
         if let Err(reason) = &self.publication.world.may_act {
             return Some(reason);
@@ -173,11 +182,13 @@ impl<'a> PublishedServer<'a> {
         if decision.desires(&self.instance.node) == self.is_expected() {
             return None;
         }
+        // Prefer the rule that holds this server's address. Otherwise name the guard, the rule that has changed the
+        // desired set.
         let held = decision.held.iter().find(|(address, _)| address.node == self.instance.node);
         held.map(|(_, reason)| reason).or(decision.guard.as_ref())
     }
 
-    /// What is wrong with a server that is published.
+    /// What is wrong with a server that is published, such as `down, to be removed`. `None` if nothing is.
     pub fn problem(&self) -> Option<String> {
         if self.still_serves() {
             return Some("only picored failed; it still serves".into());

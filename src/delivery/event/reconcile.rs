@@ -5,7 +5,11 @@
 //! *follow-up* says that DNS has changed, after a message that said it had not yet.
 //!
 //! The log is *ahead* if its alert rests on newer gossip than this node has. That shows in the *incarnation*, a counter
-//! that each node raises with its own changes. This node is then probably the one that is wrong, so its correction waits.
+//! that each node raises with its own changes. This node is then *behind*, and probably the one that is wrong, so its
+//! correction waits.
+//!
+//! Events are queued in the *backlog*. With `Due::UnlessSent` an event is dropped again if the log turns out to have
+//! it, and with `Due::Always` it is not.
 
 use core::time::Duration;
 
@@ -25,6 +29,7 @@ const OVERRULE_AFTER: Duration = Duration::from_secs(120);
 
 /// How the alert log differs from the current state of a subject.
 enum LogDifference {
+    /// There is nothing to send.
     None,
     /// The recipients do not know this state.
     Unsent,
@@ -49,6 +54,8 @@ impl EventQueue {
         let mut is_behind = false;
 
         for event in self.current_states(pass.world, config, findings.outages) {
+            // Skip the subject if another node is responsible for it, if an event about it is queued already, or if the
+            // queue has no room.
             if !self.sends(config, &event) || self.backlog.has_subject_of(&event) || self.backlog.is_full() {
                 continue;
             }
@@ -68,29 +75,36 @@ impl EventQueue {
         }
     }
 
-    /// The state of each subject that has an outage or an unresolved alert.
+    /// The current state, as an event, of each subject that has an open outage, or whose last alert in the log may need
+    /// another message.
     fn current_states(&self, world: &World<'_>, config: &Config, outages: &Outages) -> Vec<Occurrence> {
         let alarms = outages.iter().filter(|alarm| filter::follows(config, world.node, alarm));
         alarms.chain(self.log.unresolved()).filter_map(|subject| outages.current(world, subject)).collect()
     }
 
+    /// Compares `event`, the current state of a subject, with what the log says about that subject.
     fn difference(&self, config: &Config, findings: OutageFindings<'_>, event: &Occurrence) -> LogDifference {
         let OutageFindings { outages, publication, .. } = findings;
         let world = publication.world;
+        // An alarm about another server has reported the same fault, such as a shared certificate.
         if self.log.is_covered_by_peer(world, config, event) {
             return LogDifference::None;
         }
 
         let last = self.log.last_about(event);
         if self.log.has_sent(event) {
+            // The recipients know the state. A follow-up is due if they were told that DNS had not changed yet, and it
+            // now has.
             let is_due = last.is_some_and(|alert| alert.needs_follow_up)
                 && !publication.lags(config, event)
                 && !has_site_down(outages, event);
             return if is_due { LogDifference::DnsHasFollowed } else { LogDifference::None };
         }
         if event.kind.is_about_site() {
-            // No incarnation shows whose view of a site is newer. If two runners disagree, they must not correct each other
-            // without a pause. A change that this node sees itself is queued at once, and does not come here.
+            // A site has no incarnation that would show whose view is newer. Two runners that disagree would correct
+            // each other without end. So if the last alert is from another node that is still running, it counts as
+            // ahead, and the correction waits. This delays no real change, because a change that this node sees itself
+            // is queued elsewhere.
             let is_disputed =
                 last.is_some_and(|alert| *alert.sender != *world.node && world.is_running(&alert.sender));
             return if is_disputed { LogDifference::LogIsAhead } else { LogDifference::Unsent };
@@ -99,13 +113,15 @@ impl EventQueue {
             return LogDifference::Unsent;
         }
 
-        // The operator may have made the sender forget a failed member, but not this node.
+        // The log says that the member has left, and this node still sees it as failed. The operator has probably made
+        // the sender forget the member, and has not done so here. That needs no correction.
         let is_forgotten =
             event.is_alarm() && last.is_some_and(|alert| alert.event.kind == EventKind::NodeLeft);
         if is_forgotten { LogDifference::None } else { LogDifference::LogIsAhead }
     }
 
-    /// Queues a correction once the log has been ahead for [`OVERRULE_AFTER`].
+    /// Queues a correction once the log has been ahead for [`OVERRULE_AFTER`]. A correction about a server also needs
+    /// the safety rules to let this node act.
     fn overrule_later(&mut self, pass: &mut Pass<'_>, config: &Config, event: Occurrence) {
         let since = *self.reconciled.behind_since.get_or_insert(pass.now);
         let may_overrule = pass.world.may_act.is_ok() || event.kind.is_about_site();
@@ -114,8 +130,8 @@ impl EventQueue {
         }
     }
 
-    /// Queues a reminder whenever an outage has lasted another `remind`. All nodes keep the same schedule, so a new
-    /// runner needs no record of earlier reminders.
+    /// Queues a reminder whenever an outage has lasted for another interval of the setting `remind`. All nodes keep the
+    /// same schedule, so a new runner needs no record of earlier reminders.
     pub(super) fn remind(&mut self, pass: &mut Pass<'_>, config: &Config, outages: &Outages) {
         let Some(interval) = config.remind else {
             self.reconciled.reminded_until = None;
@@ -134,6 +150,7 @@ impl EventQueue {
 
             // The outage's age has crossed a multiple of the interval since the last pass.
             let is_due = age / interval_secs > age_before / interval_secs;
+            // `current` is `None` while this node cannot tell whether the outage still lasts.
             if is_due && self.may_repeat(config, alarm) && outages.current(pass.world, alarm).is_some() {
                 let outage = Some(Outage { is_reminder: true, ..outage.clone() });
                 self.enqueue(pass, config, Occurrence { outage, ..alarm.clone() }, Due::Always);
@@ -141,6 +158,8 @@ impl EventQueue {
         }
     }
 
+    /// Whether this node may remind of `alarm`: it is responsible, the alarm was sent, and no event about its subject
+    /// is queued.
     fn may_repeat(&self, config: &Config, alarm: &Occurrence) -> bool {
         self.sends(config, alarm) && self.log.has_sent(alarm) && !self.backlog.has_subject_of(alarm)
     }
@@ -151,10 +170,10 @@ fn has_site_down(outages: &Outages, event: &Occurrence) -> bool {
     outages.of_kind(EventKind::SiteDown).any(|alarm| alarm.app == event.app)
 }
 
-/// Whether `alarm` is repeated while it lasts. A maintenance is, because the operator may forget to end it. The outages
-/// that it explains are not.
+/// Whether `alarm` is repeated while it lasts. `app-maint` is repeated, because the operator may forget to end the
+/// maintenance. Other alarms that a maintenance explains are not.
 fn gets_reminders(config: &Config, alarm: &Occurrence) -> bool {
-    // Lost writes get no worse while they wait.
+    // `writes-lost` is not repeated either, because the loss does not grow with time.
     let is_lasting =
         alarm.kind != EventKind::WritesLost && (!alarm.is_planned() || alarm.kind == EventKind::AppMaint);
     is_lasting && filter::wants(config, alarm)

@@ -2,7 +2,8 @@
 //!
 //! With `where: one`, the nodes compute the runner from their tags, and it sends the events for the whole cluster. The
 //! other nodes only send their *local* events, which no other node knows of, such as the loss of their quorum. With any
-//! other `where`, each node sends all of its events.
+//! other `where`, each node sends all of its events. An *alert* is a handler with `"quorum": "off"`
+//! (`Place::OnePerSide`), which has a runner on each side of a partition.
 
 use super::EventQueue;
 use super::in_flight::InFlight;
@@ -35,13 +36,15 @@ impl EventQueue {
     ) -> Option<&'w str> {
         let (world, config) = (pass.world, handler.config);
         self.update_availability(pass, handler);
+        // Elect the runner, leaving out the members that have restarted and whose failure is not reported yet.
         let runner = self
             .state
             .runner_without(config, world, self.tag(), &|member| self.has_unreported_restart(config, member));
 
         let is_runner = match world.allows(config.place) {
             Ok(()) => runner == Some(world.node),
-            // The safety rules block this node. It still sends an alert that has waited too long, if no other node can.
+            // The safety rules block this node. If they have blocked an alert for too long and no other node is the
+            // runner, this node runs it all the same.
             Err(_) => handler.alert_waited_too_long && runner.is_none_or(|runner| runner == world.node),
         };
         if is_runner {
@@ -54,6 +57,8 @@ impl EventQueue {
 
     /// Updates what this node's tag says about its availability.
     pub(super) fn update_availability(&mut self, pass: &mut Pass<'_>, handler: &HandlerContext<'_>) {
+        // The tag only shows a run that other nodes have to wait for. They need not wait for one that has only local
+        // events, or whose process has survived KILL.
         let is_awaited = self.in_flight.as_ref().is_some_and(InFlight::concerns_peers);
         self.state.update_availability(pass, is_awaited && !handler.run_is_stuck, handler.wants_takeover);
         self.role.has_packet_loss =
@@ -63,7 +68,8 @@ impl EventQueue {
     /// Whether `member` has restarted, and the alarm about its failure is still waiting. A server cannot report its own
     /// reboot, so it must not be the runner until that alarm is sent.
     fn has_unreported_restart(&self, config: &Config, member: &Member) -> bool {
-        // `returned` is when its last absence ended. `paused` is the same time if its process survived that absence.
+        // `returned` is when the member's last absence ended. `paused` is when the last absence ended that its process
+        // survived. If `returned` is later, the member came back with a new process.
         let has_restarted = member.absences.returned > member.absences.paused;
         if !has_restarted || config.place != Place::OnePerSide {
             return false;
@@ -88,6 +94,7 @@ impl EventQueue {
         self.sends_all(config) || event.kind.is_local()
     }
 
+    /// This node's tag for the handler. With packet loss it shows `Paused`, so that another node becomes the runner.
     pub fn tag(&self) -> Tag {
         self.replica.tag(match self.state.availability {
             Availability::Idle if self.role.has_packet_loss => Availability::Paused,
@@ -95,6 +102,8 @@ impl EventQueue {
         })
     }
 
+    /// The handler's line in `picored status`. An idle handler *stands back* if this node lets others go first, or has
+    /// given up after a fatal exit code.
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
         let status = self.state.status(config, world, self.tag());
         let is_paused = config.place.is_one() && self.state.availability == Availability::Paused;

@@ -20,6 +20,7 @@ use crate::safety::addresses::Addresses;
 use crate::time::Instant;
 
 impl EventQueue {
+    /// Notes that a run for `batch` starts, and returns the run with its variables and its input.
     pub(super) fn start_run(
         &mut self,
         pass: &mut Pass<'_>,
@@ -37,6 +38,7 @@ impl EventQueue {
         let app = event.app.as_deref().and_then(|name| pass.world.app(name));
         let (set, guard) = app.map(|app| addresses(findings.publication, app)).unwrap_or_default();
 
+        // Note the start in the log of sent alerts, in picored's own log, and in this node's tag.
         self.log_attempt(config, findings.publication, batch);
         self.state.start(pass);
         let publish = set.iter().map(|address| address.addr).collect();
@@ -44,6 +46,7 @@ impl EventQueue {
         self.state.app = event.app.clone();
         self.update_availability(pass, handler);
 
+        // Build the run. `log_attempt` has raised `highest_run_number` to this run's number.
         let input = RunInput {
             generation: self.highest_run_number,
             attempt,
@@ -66,12 +69,14 @@ impl EventQueue {
         } else if event.is_reminder() {
             "remind"
         } else if is_shared && self.role.runner_since > Some(batch.items[0].seen) {
+            // This node became the runner only after it had seen the batch's first event.
             "takeover"
         } else {
             "change"
         }
     }
 
+    /// Takes the result of the run. After a failure, its events stay queued for a retry.
     pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         if result == RunResult::Success {
             if self.in_flight.as_ref().is_some_and(InFlight::has_site_down) {
@@ -82,12 +87,14 @@ impl EventQueue {
             self.state.retry.succeeded();
         } else {
             self.log_failure(now, config);
+            // A run may ask to be repeated later, which is no failure. `false` says that the run removes no address.
             if !self.state.postpone(now, config, false, out) {
                 self.state.fail(now, config, result, out);
             }
         }
 
         self.state.app = None;
+        // After a fatal exit code, a handler that no other node shares will not send the queued events.
         if self.state.retry.gave_up && !config.place.is_one() {
             self.backlog.drop_all();
         }
@@ -95,7 +102,8 @@ impl EventQueue {
 }
 
 /// The addresses that come with an event of `app`, and the value of `PICORED_GUARD`. If the app has exactly one shared
-/// `sync` handler, they are its desired set.
+/// `sync` handler, they are its desired set. Otherwise they are those of the healthy servers that `publish_max` does
+/// not keep out, and there is no guard.
 fn addresses(publication: Publication<'_>, app: &AppDecision) -> (Addresses, &'static str) {
     let handlers = publication.jobs_of(&app.name).map(|(config, _)| config);
     let mut shared = handlers.filter(|config| config.mode == Mode::Sync && config.place == Place::One);

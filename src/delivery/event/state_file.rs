@@ -13,6 +13,8 @@ use crate::delivery::saved::SavedQueue;
 use crate::time::Instant;
 
 impl EventQueue {
+    /// The handler's state for the file. `delivered` is the hash of the event that this node's last run has sent,
+    /// `greatest` is the highest run number of any node, and `words` is the log.
     pub fn saved(&self) -> SavedQueue {
         let RunEntry { number, hash: delivered } = self.replica.own_run();
         SavedQueue {
@@ -26,20 +28,26 @@ impl EventQueue {
         }
     }
 
+    /// Loads the handler's state after a restart.
     pub fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedQueue) {
-        // Versions 0.1 and 0.2 saved no runs.
+        // Versions 0.1 and 0.2 saved no runs. Their queue may have events about outages that are long over, which
+        // `reserve.rs` drops.
         self.reserve.has_old_queue = saved.runs.is_none() && !saved.events.is_empty();
         if let Some(runs) = saved.runs.filter(Record::is_valid) {
             self.log = AlertLog::restore(&saved.words, &runs);
             self.replica.record = runs;
         }
 
+        // This node's last run has its own fields, which files without `runs` have too. The number 0 means that it
+        // never ran.
         let own = RunEntry { number: saved.number.min(NUMBER_MAX), hash: saved.delivered };
         if own.number > 0 {
             self.replica.record.add_run(&self.replica.me, own);
         }
         self.highest_run_number = saved.greatest.max(self.replica.record.greatest_number());
 
+        // A run was under way when the file was written. Its process may still be running, so the next run waits for
+        // it.
         if let Some(started) = saved.running_since {
             self.state.adopt_orphan(now, unix_now, config, started);
         }

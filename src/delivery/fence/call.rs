@@ -12,7 +12,9 @@ use crate::time::Instant;
 
 /// The input of one run of a `fence` handler.
 pub struct FenceCall<'a> {
+    /// Whether to begin refusing visitors, to go on, or to stop.
     pub(super) step: FenceStep,
+    /// The number of this attempt, counting from 1.
     pub(super) attempt: u32,
     /// After how many seconds the firewall rule must expire.
     pub(super) lapse_secs: u64,
@@ -20,18 +22,22 @@ pub struct FenceCall<'a> {
 }
 
 impl FenceCall<'_> {
+    /// The input of `picored test-handler`: a first attempt to close the door, without substitutes.
     pub const TEST: Self =
         Self { step: FenceStep::Close, attempt: 1, lapse_secs: LAPSE.as_secs(), substitutes: &[] };
 
+    /// Builds the run. The substitutes take the place of the addresses that other handlers get to publish.
     pub fn run(self, config: &Config, now: Instant, world: &World<'_>) -> Run {
         let Self { step, attempt, lapse_secs, substitutes: publish } = self;
-        let app = app(config).and_then(|name| world.app(name));
+        let fenced_app = app(config).and_then(|name| world.app(name));
         let reason = step.as_str();
-        let mut run = RunInput { attempt, publish, ..RunInput::new(config, now, world, app, reason) }.run();
+        let mut run =
+            RunInput { attempt, publish, ..RunInput::new(config, now, world, fenced_app, reason) }.run();
 
         run.set("PICORED_EVENT", reason.into());
         run.set("PICORED_LAPSE", lapse_secs.to_string().into());
         run.set("PICORED_FAMILIES", families(publish).into());
+        // The firewall rule must not block gossip, nor the ports at which this node's other apps still serve.
         let others = world.apps.iter().filter(|app| !config.has_app(&app.name));
         let gossip = world.member(world.node).map_or(0, |own| own.addr.port());
         set_ports(&mut run, gossip, others.flat_map(|app| app.serving_ports.clone()).collect());

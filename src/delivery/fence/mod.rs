@@ -31,8 +31,11 @@ pub const LAPSE: Duration = Duration::from_secs(9);
 names! {
     /// The value of `PICORED_EVENT`.
     pub enum FenceStep {
+        /// Begin to refuse visitors.
         Close = "close",
+        /// Go on refusing them for a few more seconds.
         Renew = "renew",
+        /// Let them in again.
         Open = "open",
     }
 }
@@ -40,7 +43,7 @@ names! {
 /// The state of one `fence` handler.
 pub struct Fence {
     pub state: RunState,
-    /// The step of the current or last run. Even a run that failed may have closed something.
+    /// The step of the current or last run, even if that run failed. A failed `Close` may have left a firewall rule.
     step: FenceStep,
     /// When the firewall rule of the current or last run expires.
     lapses_at: Instant,
@@ -48,7 +51,7 @@ pub struct Fence {
     closed_until: Option<Instant>,
     /// The current round, while the door should be closed.
     round: Option<ConfirmationRound>,
-    /// The position of the substitute to ask next. It moves on unless there is an answer.
+    /// The position of the substitute to ask next. The same one is asked for as long as it answers.
     next_substitute: usize,
 }
 
@@ -65,7 +68,7 @@ impl Fence {
         }
     }
 
-    /// Returns the run to start. A node that `is_ending` opens its door.
+    /// Returns the run to start, if any. `is_ending` is set while picored shuts down, which opens the door.
     pub fn update(
         &mut self,
         pass: &mut Pass<'_>,
@@ -73,6 +76,7 @@ impl Fence {
         is_ending: bool,
     ) -> Option<Run> {
         let config = handler.config;
+        // The handler has *given up* if it has exited with a fatal code. Without substitutes, the door is to be open.
         let is_off = is_ending || self.state.retry.gave_up;
         let substitutes = if is_off { &[] } else { substitutes(config, pass.world) };
         if self.closed_until.is_some_and(|until| pass.has_reached(until)) {
@@ -82,12 +86,15 @@ impl Fence {
             self.round = None;
             self.state.retry.nothing_due(pass.now, config.place);
         }
+        // The previous run has not ended.
         if handler.busy.is_some() {
             return None;
         }
 
         let confirmed_at = self.confirm(pass, config, substitutes);
         self.step = self.next_step(confirmed_at.is_some(), !substitutes.is_empty())?;
+        // The time that is left until the new firewall rule must lapse. A run that opens the door sets no rule, and
+        // gets 0.
         let lapse_secs = confirmed_at.map_or(0, |began| (began + LAPSE).since(pass.now).as_secs());
         Some(self.start(pass, config, lapse_secs, substitutes))
     }
@@ -132,6 +139,7 @@ impl Fence {
         call.run(config, pass.now, pass.world)
     }
 
+    /// Takes the result of a run. A failed `Open` does not count as a failure, because the firewall rule lapses anyway.
     pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         match (self.step, result) {
             (FenceStep::Open, RunResult::Success) => self.closed_until = None,
@@ -152,6 +160,8 @@ impl Fence {
     }
 
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
+        // A fence runs only for its own server and announces no tag. `RunState::status` needs one, so it gets a blank
+        // one.
         let no_tag = Tag { state: Availability::Idle, number: 0, hash: Hash::Nothing };
         let door = if self.is_closed() { Door::Closed } else { Door::Open };
         HandlerStatus { door: Some(door), ..self.state.status(config, world, no_tag) }
@@ -163,6 +173,7 @@ fn app(config: &Config) -> Option<&str> {
     config.apps.first().map(|app| &**app)
 }
 
+/// The servers that can take this server's visitors. It is empty unless the door should be closed.
 fn substitutes<'a>(config: &Config, world: &World<'a>) -> &'a [Address] {
     app(config).and_then(|name| world.app(name)).map_or(&[], |app| &app.substitutes)
 }

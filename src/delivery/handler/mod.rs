@@ -26,12 +26,15 @@ use super::serf::coalesce::Flushed;
 use crate::check::attempt::Exit;
 use crate::time::Instant;
 
+/// One configured handler, with its process and the state of its mode.
 pub struct Handler {
     pub config: Config,
     pub work: ModeState,
+    /// The process of the run that is under way.
     pub child: Option<Box<HandlerProcess>>,
     /// The state of the dry runs, if the handler has the setting `retest`.
     pub retest: Option<Box<Retest>>,
+    /// The runs of this handler that other nodes announce, and that this node has to wait for.
     peer_runs: PeerRuns,
     /// Set while the safety rules keep this node from running the handler.
     blocked: Option<Blocked>,
@@ -87,6 +90,7 @@ impl Handler {
             Mode::Serf => ModeState::Serf(Box::new(SerfQueue::new(config))),
             Mode::Fence => ModeState::Fence(Box::new(Fence::new(config, now))),
         };
+        // Until the first pass has asked the safety rules, the handler counts as blocked.
         let blocked = Some(Blocked { since: now, takeover_at: now });
         Self {
             config: config.clone(),
@@ -106,6 +110,7 @@ impl Handler {
             retest.handle_exit(now, &self.config, id, exit, output, out);
         }
         let Some(child) = self.child.take_if(|child| child.id == id) else { return };
+        // `last` describes the run for `status`: its times, its exit and its output.
         let (result, last) = child.handle_exit(now, exit, output);
         let last = Box::new(last);
         match &mut self.work {
@@ -139,7 +144,8 @@ impl Handler {
         }
     }
 
-    /// Applies a reloaded configuration of the same [`Config::kind`]. A handler that had given up may try again.
+    /// Applies a reloaded configuration with the same mode and `where`. Each app keeps its job. A handler that was
+    /// disabled after a fatal exit code may try again.
     pub fn reconfigure(&mut self, me: &Rc<str>, config: &Config, now: Instant) {
         match &mut self.work {
             ModeState::Jobs(jobs) => {
@@ -162,6 +168,7 @@ impl Handler {
         self.child.as_ref().is_some_and(|child| !child.is_stuck())
     }
 
+    /// What this handler adds to the load of its program. `runs/pace.rs` uses that to limit how many runs start.
     pub fn load(&self) -> ProgramLoad {
         let jobs = self.work.jobs();
         ProgramLoad {
@@ -177,6 +184,7 @@ impl Handler {
         self.work.jobs().iter().map(|job| (&self.config, job))
     }
 
+    /// The handler's lines in `picored status`: one for each job, or a single one in the other modes.
     pub fn status(&self, world: &World<'_>) -> Vec<HandlerStatus<'_>> {
         let mut list = match &self.work {
             ModeState::Jobs(jobs) => jobs.iter().map(|job| job.status(&self.config, world)).collect(),
@@ -184,9 +192,11 @@ impl Handler {
             ModeState::Serf(queue) => vec![queue.status(&self.config, world)],
             ModeState::Fence(fence) => vec![fence.status(&self.config, world)],
         };
+        // A job or queue does not know that its process is stuck.
         for status in list.iter_mut().filter(|status| status.phase == Phase::Running && !self.is_running()) {
             status.phase = Phase::Stuck;
         }
+        // If nothing else is waited for, show the wait of a dry run that has asked to be repeated later.
         for status in &mut list {
             status.waiting = status.waiting.or_else(|| self.retest.as_ref()?.waiting());
         }
@@ -199,7 +209,8 @@ impl ModeState {
         if let Self::Jobs(jobs) = self { jobs } else { &[] }
     }
 
-    /// The tag's key and the replica of each record.
+    /// For each job, or for the event queue: the key of its tag (`HANDLER.APP` or `HANDLER`), and its *replica*, which
+    /// is this node's record of the runs on all nodes.
     pub fn replicas(&mut self) -> Vec<(&str, &mut Replica)> {
         match self {
             Self::Jobs(jobs) => jobs.iter_mut().map(|job| (&*job.state.key, &mut job.replica)).collect(),

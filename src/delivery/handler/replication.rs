@@ -28,8 +28,10 @@ impl Handler {
         }
     }
 
-    /// Merges a peer's record, if it is one of this handler's.
+    /// Merges a peer's record, if it is one of this handler's. A record with an absurdly high run number is ignored.
     pub fn handle_record(&mut self, now: Instant, shared: &SharedRecord, out: &mut Outbox) {
+        // `kind` is the handler's mode and `where`. `said` is the last line that a job's newest run has printed.
+        // `words` is an `event` handler's log of sent alerts.
         let SharedRecord { handler, kind, app, record, said, words } = shared;
         let is_this_handler = *handler == self.config.name && **kind == *self.config.kind();
         if !is_this_handler || !record.is_valid() {
@@ -56,6 +58,7 @@ impl Handler {
     /// This handler's part of the answer to a peer's request for records.
     pub fn records(&self) -> Vec<SharedRecord> {
         if let ModeState::Events(queue) = &self.work {
+            // An `event` handler has one record for all apps, so its app is empty.
             return vec![SharedRecord { words: queue.log.saved(), ..self.shared_record("", &queue.replica) }];
         }
         let jobs = self.work.jobs().iter();
@@ -77,7 +80,8 @@ impl Handler {
         }
     }
 
-    /// Takes an outdated version of this node's tags that a peer has. It may show a run that this node has forgotten.
+    /// Takes an outdated version of this node's tags that a peer has, encoded in `meta`. They may be from before a
+    /// restart, and show a run that is missing from the state file.
     pub fn handle_own_tags(&mut self, now: Instant, unix_now: u64, meta: &[u8]) {
         for job in self.work.jobs_mut() {
             if let Some(tag) = tag_in(meta, &job.state.key) {
@@ -91,6 +95,7 @@ impl Handler {
         }
     }
 
+    /// The tag of each job or queue, together with its state, which has the tag's name.
     pub fn tags(&self) -> Vec<(&RunState, Tag)> {
         match &self.work {
             ModeState::Jobs(jobs) => jobs.iter().map(|job| (&job.state, job.tag())).collect(),
@@ -100,11 +105,13 @@ impl Handler {
         }
     }
 
+    /// The handler's part of the state file.
     pub fn saved(&self) -> SavedHandler {
         SavedHandler {
             name: self.config.name.clone(),
             kind: self.config.kind().into(),
             jobs: self.work.jobs().iter().map(Job::saved).collect(),
+            // The last result of the periodic dry runs, if the handler has the setting `retest`.
             retest: self
                 .config
                 .retest
@@ -113,6 +120,8 @@ impl Handler {
         }
     }
 
+    /// Loads the handler's part of the state file. Invalid records, and those of apps that it no longer has, are
+    /// skipped.
     pub fn restore(&mut self, now: Instant, unix_now: u64, saved: SavedHandler) {
         if let Some(last) = saved.retest {
             self.retest.get_or_insert_default().last = last;

@@ -1,9 +1,9 @@
 //! Starts a handler's next run.
 //!
-//! The job or queue decides whether it has something to run. But some obstacles concern the whole handler: its process
-//! is still running, another node is running it, the safety rules block this node, or picored is shutting down. This
-//! file collects those in a `HandlerContext`, asks the job or queue, and starts the process. A run is *stuck* if it has
-//! survived KILL.
+//! Each job, or the *queue* of events of another mode, decides whether it has something to run. But some obstacles
+//! concern the whole handler: its process is still running, another node is running it, the safety rules block this
+//! node, or picored is shutting down. This file collects those in a `HandlerContext`, asks the job or queue, and starts
+//! the process. A run is *stuck* if it has survived KILL.
 
 use core::time::Duration;
 
@@ -22,18 +22,20 @@ use crate::time::Instant;
 /// When the safety rules have blocked this node for this long, its tags ask others to take over.
 const TAKEOVER_AFTER: Duration = Duration::from_secs(5);
 
-/// An alert that no other node can send waits this long for the safety rules. The self-check may fail until the operator
-/// fixes something, and the operator needs the alert to know that.
+/// How long the safety rules may delay an alert that no other node can send. After that it is sent all the same. A rule
+/// may block this node until the operator fixes something, and without the alert the operator would never know.
 const ALERT_DELAY_MAX: Duration = Duration::from_secs(60);
 
 impl Handler {
-    /// Starts a run if one is ready. Only `event` handlers get `findings`.
+    /// Starts a run if one is ready. `findings` are the outages that this pass has found. Only `event` handlers get
+    /// them.
     pub fn update(
         &mut self,
         pass: &mut Pass<'_>,
         delivery: &DeliveryContext<'_>,
         findings: Option<OutageFindings<'_>>,
     ) {
+        // Collect the obstacles that concern the whole handler.
         self.update_blocked(pass);
         let other_run = self.wait_for_other_runs(pass.now);
         let child = self.child_or_predecessor(delivery.retired);
@@ -41,7 +43,8 @@ impl Handler {
         let run_is_stuck = child.is_some_and(HandlerProcess::is_stuck);
 
         let has_shut_down = self.has_shut_down(pass.world, delivery.shutdown);
-        // A node that only stops will be back soon, so it stays the runner.
+        // A node that leaves the cluster asks the others to take over. One that only stops will be back soon, so it
+        // stays the runner.
         let leaves = has_shut_down && delivery.shutdown == ShutdownState::Leaving;
         let is_blocked_for_long = self.blocked.is_some_and(|blocked| pass.has_reached(blocked.takeover_at));
         let busy = if has_shut_down {
@@ -52,6 +55,7 @@ impl Handler {
             None
         };
 
+        // Ask the job or queue for a run.
         let mut context = HandlerContext {
             config: &self.config,
             wants_takeover: is_blocked_for_long || run_is_stuck || leaves,
@@ -72,6 +76,7 @@ impl Handler {
         };
         let Some((state, run)) = started else { return };
 
+        // Start the process. A periodic dry run (`retest`) that is under way is killed first.
         let app = state.app.clone();
         self.cancel_retest(pass.out);
         self.last_start = Some(pass.now);
@@ -96,7 +101,8 @@ impl Handler {
         Waiting::longest(now, &waits)
     }
 
-    /// The handler's process, or else that of the handler that had this name before a reload.
+    /// The handler's process, or else that of the handler that had this name before a reload. `retired` are the
+    /// handlers that a reload has removed or replaced, and that are still running.
     fn child_or_predecessor<'a>(&'a self, retired: &'a [Handler]) -> Option<&'a HandlerProcess> {
         let predecessor = retired.iter().find(|old| old.config.name == self.config.name);
         self.child.as_deref().or(predecessor.and_then(|old| old.child.as_deref()))
@@ -109,7 +115,8 @@ impl Handler {
         !self.starts_runs(shutdown) && !removes_itself
     }
 
-    /// Whether this node is published for a site that others have dropped from their files, so they cannot remove it.
+    /// Whether this node is published for a site that another server has dropped from its configuration. That server no
+    /// longer has the job, so it cannot remove this node from DNS.
     fn has_dropped_site(&self, world: &World<'_>) -> bool {
         let ModeState::Jobs(jobs) = &self.work else { return false };
         jobs.iter().any(|job| {
@@ -138,7 +145,8 @@ impl Handler {
     }
 }
 
-/// Updates every job, beginning with `next`. Returns the state and the run of the first one that is ready.
+/// Updates every job, beginning at the position `next`. Returns the state and the run of the first one that is ready.
+/// The later jobs are told that the handler is busy, so they start nothing.
 fn update_jobs<'a>(
     jobs: &'a mut [Job],
     next: &mut usize,

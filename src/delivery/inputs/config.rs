@@ -1,4 +1,5 @@
-//! A handler's settings, after `config` has checked them.
+//! A handler's settings, after the module `config` has read and checked them. picored.json(5) describes them for the
+//! operator.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -9,9 +10,11 @@ use crate::encoding::hash::Fnv;
 use crate::encoding::names::names;
 use crate::safety::addresses::Addresses;
 
+/// The settings of one handler.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
     pub name: Box<str>,
+    /// The program and its arguments.
     pub run: Vec<Box<str>>,
     pub mode: Mode,
     /// The handler's apps, sorted.
@@ -21,11 +24,13 @@ pub struct Config {
     pub events: Vec<EventKind>,
     /// The events that a `serf` handler wants; empty means all.
     pub member_events: Vec<MemberEvent>,
+    /// How long a run may take before it is terminated.
     pub timeout: Duration,
     /// How long a run waits after it has become due, so that changes close together need only one.
     pub debounce: Duration,
     /// Replaces `debounce` when a run removes an instance that is known to be broken.
     pub removal_debounce: Duration,
+    /// The shortest time from the end of one run to the start of the next.
     pub min_interval: Duration,
     /// The average time between the cluster's runs of this program.
     pub spacing: Duration,
@@ -33,9 +38,9 @@ pub struct Config {
     pub parallel: u8,
     /// How often a `sync` handler runs although nothing has changed. Zero means never.
     pub resync: Duration,
-    /// Replaces `resync` in one half of an evenly split cluster, usually the half without the voter whose name sorts first.
-    /// Each run of one half undoes the other's, and two halves with the default `resync` would exceed the 300 writes a day
-    /// that the provider deSEC allows.
+    /// Replaces `resync` in one of the halves of an evenly split cluster, usually the half without the voter whose name
+    /// sorts first. Both halves write to DNS, and each undoes the other's runs. If both did so at the default `resync`,
+    /// they would exceed the 300 writes a day that the provider deSEC allows.
     pub later_half_resync: Duration,
     /// How often an `event` handler is reminded of an outage that continues.
     pub remind: Option<Duration>,
@@ -45,18 +50,23 @@ pub struct Config {
     pub after: Duration,
     /// How often every node makes a dry run.
     pub retest: Option<Duration>,
-    /// The variables of a run: `env`, and then the content of `env_file`, which takes precedence.
+    /// The variables of a run: those of the setting `env`, and then those from `env_file`. If both have a name, only
+    /// the file's variable is here.
     pub env: Vec<(Rc<str>, Rc<str>)>,
-    /// The values of `env` that `env_file` overrides. They apply again when the file drops them.
+    /// The variables of the setting `env` that `env_file` overrides. They are kept here, so that they apply again when
+    /// the file drops them.
     pub own_env: Variables,
     /// The names of the variables from `env_file`. Their values are never shown.
     pub secrets: Vec<Rc<str>>,
+    /// The path of a file with secret variables.
     pub env_file: Option<Box<str>>,
+    /// The user as whom the handler runs.
     pub user: Option<Box<str>>,
 }
 
 impl Config {
-    /// Mode and `where`, such as `sync one`. A record is only valid for the kind of handler that made it.
+    /// The mode and `where`, such as `sync one`. What a handler has saved or sent to its peers is only used by a
+    /// handler of the same kind.
     pub fn kind(&self) -> &'static str {
         match (self.mode, self.place) {
             (Mode::Sync, Place::One | Place::OnePerSide) => "sync one",
@@ -72,7 +82,8 @@ impl Config {
         }
     }
 
-    /// A hash of the program, its arguments and `env`. They decide where the handler writes.
+    /// A hash of the program, its arguments and its variables, without the secrets. If it changes, the handler may
+    /// write somewhere else, such as to another DNS name.
     pub fn settings_hash(&self) -> u32 {
         let mut hash = Fnv::start();
         for part in &self.run {
@@ -84,8 +95,9 @@ impl Config {
         hash.hash()
     }
 
-    /// Replaces the variables from `env_file`.
+    /// Replaces the variables from `env_file` with `variables`, the file's new content.
     pub fn set_secrets(&mut self, variables: &Variables) {
+        // The names in the new file and in the old one.
         let names = env_file::set(&mut variables.iter().map(|(name, _)| &**name));
         let before = env_file::set(&mut self.secrets.iter().map(|name| &**name));
         // Recover the setting `env`: take out the old file's variables, and put back those that it had overridden.
@@ -93,6 +105,7 @@ impl Config {
         own.retain(|(name, _)| !before.contains(&**name));
         own.append(&mut self.own_env);
 
+        // Apply the new file: set aside the variables that it overrides, and append its own.
         let (overridden, kept): (Variables, Variables) =
             own.into_iter().partition(|(name, _)| names.contains(&**name));
         self.own_env = overridden;
@@ -118,7 +131,8 @@ impl Config {
         }
     }
 
-    /// How long to wait for a run that this process cannot watch: its timeout, plus the time for TERM and KILL.
+    /// How long to wait for a run on another node, or for one from before a restart: its timeout, plus 10 s for TERM
+    /// and KILL to take effect.
     pub fn patience(&self) -> Duration {
         self.timeout + Duration::from_secs(10)
     }
@@ -137,11 +151,17 @@ impl Config {
 }
 
 names! {
+    /// The setting `mode`: what a run is given.
     pub enum Mode {
+        /// All addresses to publish.
         Sync = "sync",
+        /// An event, such as `app-down`.
         Event = "event",
+        /// One address to add or remove, as the original PicoRed gave it.
         Picored1 = "picored1",
+        /// A member event, in Serf's format.
         Serf = "serf",
+        /// Whether this server should refuse visitors.
         Fence = "fence",
     }
 }
@@ -165,14 +185,18 @@ names! {
 /// Where a handler runs. This combines the settings `where` and `quorum`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
+    /// One node, the runner, runs the handler for the whole cluster.
     One,
     /// For alerts (`"quorum": "off"`): like [`Place::One`], but each side of a partition has a runner.
     OnePerSide,
+    /// Every node runs the handler, only about itself.
     SelfOnly,
+    /// Every node runs the handler, about all nodes.
     All,
 }
 
 impl Place {
+    /// The value of the setting `where`.
     pub fn configured(self) -> Where {
         match self {
             Self::One | Self::OnePerSide => Where::One,

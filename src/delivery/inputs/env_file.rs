@@ -5,11 +5,12 @@
 //! - One pair of single or double quotes around the value is removed. Blanks inside the quotes are kept.
 //! - The rest of the line is literal, including `$`, `#`, `\` and inner quotes, because secrets can hold any character.
 //!
-//! This is Docker's `--env-file` format, plus the outer quotes of a shell or systemd's `EnvironmentFile`. A line gets
-//! a warning if those two would read a different value.
+//! This is Docker's `--env-file` format, plus the outer quotes of a shell or systemd's `EnvironmentFile`. A line gets a
+//! warning if a shell or systemd would read a different value from it.
 
 use std::collections::BTreeSet;
 
+/// Environment variables, as pairs of name and value.
 pub type Variables = Vec<(Box<str>, Box<str>)>;
 
 /// A parsed file. Its messages contain line numbers, but never values.
@@ -22,8 +23,10 @@ pub struct Contents {
     pub notes: Vec<String>,
 }
 
-const NAME: &str = "names of variables are letters, digits and _, and do not begin with a digit";
+/// The error for an invalid name.
+const BAD_NAME: &str = "names of variables are letters, digits and _, and do not begin with a digit";
 
+/// Parses the text of the file. It goes on after an error, so that all errors are reported at once.
 pub fn read(text: &str) -> Contents {
     let mut contents = Contents::default();
     let mut names = BTreeSet::new();
@@ -46,11 +49,13 @@ pub fn read(text: &str) -> Contents {
         } else if value.contains('\0') {
             contents.wrong.push(at("must not contain a NUL character"));
         } else {
-            let whole = ['"', '\''].iter().find_map(|&quote| value.strip_prefix(quote)?.strip_suffix(quote));
-            if let Some(why) = ambiguity(value, whole.is_some()) {
+            // The value without its outer quotes, if it has a pair.
+            let unquoted =
+                ['"', '\''].iter().find_map(|&quote| value.strip_prefix(quote)?.strip_suffix(quote));
+            if let Some(why) = ambiguity(value, unquoted.is_some()) {
                 contents.notes.push(at(&format!("{name} {why}")));
             }
-            contents.variables.push((name.into(), whole.unwrap_or(value).into()));
+            contents.variables.push((name.into(), unquoted.unwrap_or(value).into()));
         }
     }
     contents
@@ -71,7 +76,8 @@ fn without_export(name: &str) -> &str {
     rest.map_or(name, str::trim_start)
 }
 
-/// Returns why a shell or systemd would read a different value, or a person would expect one.
+/// The warning for a value that may not be what its author meant, because a shell or systemd would read it differently,
+/// or because it has curly quotes.
 fn ambiguity(value: &str, is_quoted: bool) -> Option<&'static str> {
     let is_curly = |c| matches!(c, '\u{2018}'..='\u{201f}' | '«' | '»');
     let why = if value.starts_with(is_curly) || value.ends_with(is_curly) {
@@ -101,7 +107,7 @@ fn ambiguity(value: &str, is_quoted: bool) -> Option<&'static str> {
 pub fn check_name(name: &str) -> Result<(), String> {
     let good = |b: u8| b.is_ascii_alphanumeric() || b == b'_';
     if name.is_empty() || !name.bytes().all(good) || name.starts_with(|c: char| c.is_ascii_digit()) {
-        return Err(NAME.into());
+        return Err(BAD_NAME.into());
     }
     if name.starts_with("PICORED_") {
         return Err("names that begin with PICORED_ are reserved".into());

@@ -6,8 +6,9 @@ use crate::check::AppState;
 use crate::encoding::names::names;
 
 names! {
-    /// The events of `event` handlers. A match that may get any of them lists all, so that the compiler names each
-    /// place that a new one needs.
+    /// The events of `event` handlers. A `match` on this type should list all variants instead of using `_`, so that
+    /// the compiler shows every place that has to handle a new event. Where an alarm is followed by its recovery, one
+    /// comment describes both.
     pub enum EventKind {
         AppUp = "app-up",
         AppDown = "app-down",
@@ -15,7 +16,9 @@ names! {
         NodeJoined = "node-joined",
         NodeFailed = "node-failed",
         NodeLeft = "node-left",
+        /// A node has moved to another address.
         NodeAddress = "node-address",
+        /// This node has regained its quorum, or has lost it.
         Quorum = "quorum",
         NoQuorum = "no-quorum",
         /// A `sync` or `picored1` handler works on no node, or gave up on this one. Or an `event` handler fails here.
@@ -32,16 +35,18 @@ names! {
         /// A node's dry runs of a handler with `retest` fail, or all pass again.
         RetestFailing = "retest-failing",
         RetestRecovered = "retest-recovered",
-        /// An app's certificate should have been renewed by now, or no server has it any more.
+        /// An app's certificate should have been renewed by now. The recovery comes when no server has that certificate
+        /// any more.
         CertificateExpiring = "certificate-expiring",
         CertificateRenewed = "certificate-renewed",
         /// This node's web server has no good certificate for one of an app's DNS names, or has one for all again.
         NameFailing = "name-failing",
         NameRecovered = "name-recovered",
-        /// This node serves another copy of an app than the others or cannot read its version, or that is over.
+        /// This node serves another version of a site than the other servers, or cannot tell which version it serves.
+        /// Or that is over.
         CopyDiffers = "copy-differs",
         CopyRecovered = "copy-recovered",
-        /// This node's hand-over of an app has worked and stays broken, or that is over.
+        /// This node's hand-over of an app used to work and keeps failing, or that is over.
         HandOverFailing = "hand-over-failing",
         HandOverRecovered = "hand-over-recovered",
         /// This node is a read-only standby that does not refuse a test write, or that is over.
@@ -50,10 +55,12 @@ names! {
         /// This standby's copies of an app's data keep failing or lack something, or that is over.
         DataCopyFailing = "data-copy-failing",
         DataCopyRecovered = "data-copy-recovered",
-        /// This node has saved writes of an app that the primary lacks, or the operator has deleted that save.
+        /// This node has set aside data with writes that the app's primary lacks. The recovery comes when the operator
+        /// has deleted that data.
         WritesLost = "writes-lost",
         WritesRecovered = "writes-recovered",
-        /// No server takes an app's writes until the operator promotes one, or that is over. One node raises them.
+        /// No server takes an app's writes until the operator promotes one, or that is over. Only one node raises these
+        /// two.
         PrimaryFailing = "primary-failing",
         PrimaryRecovered = "primary-recovered",
         /// A node's link loses many packets, or no longer does.
@@ -70,7 +77,8 @@ names! {
         /// The servers' `nodes`, checks or alerts have differed for some time, or no longer do. One node raises them.
         SetupDiffers = "setup-differs",
         SetupRecovered = "setup-recovered",
-        /// A published server would not pass the CA's request on to this one, or now does.
+        /// A published server would not relay a certificate authority's challenge to this server, so this server could
+        /// not renew its certificates. Or that is over.
         RenewalFailing = "renewal-failing",
         RenewalRecovered = "renewal-recovered",
     }
@@ -94,11 +102,13 @@ pub enum Role {
     Alarm(EventKind),
     /// The event ends the outage of the given alarm.
     Recovery(EventKind),
+    /// The event neither begins nor ends an outage.
     Neither,
 }
 
 impl EventKind {
-    /// The table of all events: what each is about, the state that handlers see, and its part in an outage.
+    /// The table of all events: what each is about, the state that handlers see in `PICORED_STATE`, and its part in an
+    /// outage. An alarm has the state `Up` if the server may still be serving, as with an expiring certificate.
     fn properties(self) -> (Subject, AppState, Role) {
         use AppState::{Down, Maint, Up};
         use Role::{Alarm, Neither, Recovery};
@@ -174,7 +184,8 @@ impl EventKind {
         matches!(self.role(), Role::Alarm(_))
     }
 
-    /// The alarm that stands for all events about the same subject.
+    /// The usual alarm of the event's subject. All events about one subject have the same topic: for `app-up`,
+    /// `app-down` and `app-maint`, it is `app-down`.
     pub fn topic(self) -> Self {
         match self.role() {
             Role::Alarm(topic) | Role::Recovery(topic) => topic,
@@ -240,9 +251,9 @@ names! {
         Join = "member-join",
         Leave = "member-leave",
         Failed = "member-failed",
-        /// Its tags or its address changed. Scripts see a new address as a failure and a join.
+        /// The member's tags or its address have changed. A script gets a new address as a failure and a join instead.
         Update = "member-update",
-        /// It is forgotten.
+        /// A member that had failed or left is removed from the member list.
         Reap = "member-reap",
     }
 }

@@ -23,7 +23,8 @@ use crate::view;
 pub const FAILED_TURN: &str = "turn";
 /// The key of a site's outage in which servers answer, but without the expected text.
 pub const MISSING_TEXT: &str = "text";
-/// The key of `handler-failing` for records that get no failover. No handler can have this name.
+/// The key of `handler-failing` if its cause is DNS records that no handler updates. The alarm's other keys are names
+/// of handlers, and no handler can have this name.
 pub const UNMANAGED: &str = "(records)";
 
 /// One event for `event` handlers.
@@ -34,11 +35,13 @@ pub struct Occurrence {
     pub app: Option<Box<str>>,
     /// The node that the event is about. It is empty for site events.
     pub node: Rc<str>,
+    /// The addresses of the app on that node, or the node's own for a node event.
     pub addrs: Vec<IpAddr>,
     /// The state that handlers see. It follows from the kind of event: see [`EventKind::state`].
     pub state: AppState,
     /// A counter in gossip that only `node` itself raises. Of two events about it, the one with the higher value is newer.
     pub incarnation: u32,
+    /// The outage that the event begins, repeats or ends, if any.
     pub outage: Option<Outage>,
 }
 
@@ -46,19 +49,23 @@ objects! {
     /// The outage that an event begins, repeats or ends. Times are seconds since 1970, as one node saw them.
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Outage {
+        /// The cause in words.
         pub why: Box<str>,
         /// Identifies the cause, whatever its wording. If the key changes, the alarm is sent again.
         #[serde(skip_serializing_if = "str::is_empty")]
         pub key: Box<str>,
         pub since: u64,
         pub ended: Option<u64>,
+        /// The alarm was sent before, and is repeated because the outage goes on.
         pub is_reminder: bool,
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         pub is_planned: bool,
-        /// The `why` of the fault that a maintenance has interrupted.
+        /// If the operator has set a maintenance during a real failure: the cause of that failure. `why` then describes
+        /// the maintenance.
         #[serde(skip_serializing_if = "str::is_empty")]
         pub fault: Box<str>,
-        /// This node had no quorum, and the member that it missed was running all the time.
+        /// Set on the recovery of a member that had never stopped. This node was only cut off from it, and had no
+        /// quorum.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         pub was_cut: bool,
     }
@@ -82,6 +89,7 @@ impl Occurrence {
         Self { kind, app, node, addrs, state: kind.state(), incarnation: 0, outage: None }
     }
 
+    /// Creates an event about the whole site of `app`. It names no node.
     pub fn of_site(kind: EventKind, app: &str) -> Self {
         Self::about(kind, "".into(), Some(app), Vec::new())
     }
@@ -91,7 +99,7 @@ impl Occurrence {
         if self.kind.is_about_site() { "" } else { self.state.as_str() }
     }
 
-    /// Whether it says that a node, or `app` on a node, has gone or returned.
+    /// Whether the event says that a node, or `app` on a node, has failed or returned.
     pub fn is_about_server_of(&self, app: &str) -> bool {
         match self.kind.topic() {
             EventKind::NodeFailed => true,
@@ -104,7 +112,7 @@ impl Occurrence {
         self.kind.is_alarm()
     }
 
-    /// Whether the event says that an app is up, which was not known to be down.
+    /// Whether the event is an `app-up` that ends no outage, as after an app's first check.
     pub fn is_first_result(&self) -> bool {
         self.kind == EventKind::AppUp && self.outage.is_none()
     }
@@ -147,7 +155,7 @@ impl Occurrence {
         self.outage.as_ref().map_or("", |outage| &outage.key)
     }
 
-    /// The cause of this alarm's outage, unless that is only maintenance.
+    /// The cause of the real failure behind this alarm. `None` if the outage is only a maintenance.
     pub fn fault(&self) -> Option<&str> {
         let outage = self.outage.as_ref()?;
         Some(if self.is_planned() { &*outage.fault } else { &*outage.why }).filter(|why| !why.is_empty())
@@ -170,7 +178,8 @@ impl Occurrence {
         self.kind.topic() == other.kind.topic() && self.node == other.node && self.app == other.app
     }
 
-    /// Whether this event takes the place of `earlier`.
+    /// Whether this event makes `earlier` out of date. That needs the same subject, except that `node-left` replaces
+    /// all events about its node, and `app-removed` all about its app on that node.
     pub fn replaces(&self, earlier: &Self) -> bool {
         match self.kind {
             EventKind::NodeLeft => self.node == earlier.node,

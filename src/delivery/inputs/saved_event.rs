@@ -26,6 +26,7 @@ objects! {
         incarnation: u32,
         /// When the event was seen, in seconds since 1970. It is 0 if that is unknown.
         pub at: u64,
+        /// How many runs have tried to send the event.
         pub attempts: u32,
         #[serde(skip_serializing_if = "Option::is_none")]
         outage: Option<Outage>,
@@ -37,6 +38,7 @@ packed! {
 }
 
 impl SavedEvent {
+    /// Converts `event`. `at` and `attempts` matter only for an event that waits to be sent, and are 0 otherwise.
     pub fn new(event: &Occurrence, at: u64, attempts: u32) -> Self {
         Self {
             kind: event.kind.as_str().into(),

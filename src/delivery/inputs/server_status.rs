@@ -23,8 +23,8 @@ pub struct ServerStatus<'a> {
     pub placement: Placement,
     /// Set if the server has failed several checks lately, and has passed others.
     pub strain: Option<Strain>,
-    /// The server announces itself as up, and no other node has found a fault. It may still be held out, or be a
-    /// backup.
+    /// The server announces itself as up, no other node has found a fault, and it is not barred. A hold or
+    /// `publish_max` may still keep it out of DNS.
     pub is_fit: bool,
     /// The server is fit, or may be in DNS although its checks have no result.
     pub may_serve: bool,
@@ -39,10 +39,12 @@ pub struct ServerStatus<'a> {
 pub enum VerdictCause<'a> {
     /// The server's own checks. Its node may announce what they have found.
     Checks,
+    /// An operator's override has set the app's state.
     Forced,
     Maintenance,
+    /// The server is in maintenance for its turn.
     Turn,
-    /// Its maintenance was set on this other node.
+    /// An operator has put the server into maintenance with a command on another node, which is named here.
     WithdrawnBy(&'a str),
     /// No result of its checks is known.
     Untried(Untried),
@@ -53,6 +55,7 @@ pub enum VerdictCause<'a> {
 /// Whether a server's picored can be reached.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Contact {
+    /// The member is alive.
     Heard,
     Suspected,
     /// The server has not answered for so long that the deadtime rule applies.
@@ -65,11 +68,12 @@ pub enum Contact {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Placement {
     Published,
-    /// It is published although it has failed, because the site needs it.
+    /// The server stays published although it fails some requests, because the site needs it.
     Kept,
     Backup,
-    /// It waits after an absence of its node.
+    /// The server's node has been away, and a hold still keeps the server out.
     Held,
+    /// The server is not in the desired set, for any other reason.
     Out,
 }
 
@@ -77,6 +81,7 @@ impl AppDecision {
     /// The status of one of the app's servers.
     pub fn status<'a>(&self, instance: &'a Instance) -> ServerStatus<'a> {
         let hold = self.holds.iter().find(|(node, _)| *node == instance.node).map(|(_, hold)| *hold);
+        // `overall` has the decisions of all of the app's handlers together.
         let placement = if hold.is_some() {
             Placement::Held
         } else if self.overall.is_backup(&instance.node) {
@@ -101,19 +106,23 @@ impl AppDecision {
             strain: instance.strain(),
             is_fit: instance.is_good() && !instance.is_barred(),
             may_serve: !instance.is_barred()
+                // Ranks are ordered from best to worst, so this accepts a server whose state is unknown, but none that
+                // is known to fail.
                 && (instance.is_good() || instance.verdict().rank() <= Rank::Unknown),
             fails_to_start: instance.fails_to_start(),
             has_failed_probe: self.has_answered(instance) == Some(false),
         }
     }
 
-    /// Whether the site counts as down although servers answer. Either their page is broken, or the check is out of date.
+    /// Whether the site counts as down because its servers answer without the text that the check expects
+    /// (`Verdict::Mismatch`). Either their page is broken, or the check is out of date.
     pub fn lacks_text(&self) -> bool {
         self.site == SiteState::Down
             && self.instances.iter().any(|server| server.reported_verdict() == Verdict::Mismatch)
     }
 
-    /// Whether the site's own alarm says all that there is to say about this server's failure.
+    /// Whether the alarm about the whole site makes one about this server needless: the site is overloaded, or it is
+    /// down and this server only lacks the expected text.
     pub fn explains_failure_of(&self, node: &str) -> bool {
         let is_mismatch =
             self.instance(node).is_some_and(|server| server.reported_verdict() == Verdict::Mismatch);
@@ -132,24 +141,31 @@ impl AppDecision {
     /// The verdict to report. If the server's own node cannot check it, the probe of its public endpoint decides.
     fn verdict_of(&self, instance: &Instance) -> Verdict {
         let verdict = instance.reported_verdict();
+        // `may_still_serve` means that the server's node has failed or cannot start a check, while the app was not
+        // known to be down.
         if !instance.may_still_serve() || instance.is_silent() {
             return verdict;
         }
 
         let is_probed = self.verified.iter().any(|probe| probe.node == instance.node);
-        // The pair is the probe's result, and whether the server's picored is running.
-        match (self.has_answered(instance), instance.member.is_running()) {
-            // The probe only shows that its port is open.
+        let has_answered = self.has_answered(instance);
+        let is_picored_running = instance.member.is_running();
+        match (has_answered, is_picored_running) {
+            // The failed server has answered the probe, yet the ranking counts it as down: the answer only shows that
+            // its port is open.
             (Some(true), false) if self.site == SiteState::Down && verdict == Verdict::Down => Verdict::Dead,
+            // The app answers, although its node does not check it.
             (Some(true), _) => Verdict::Unchecked,
             (Some(false), true) => Verdict::Down,
             (None, true) => Verdict::Pending,
+            // The failed server is being probed, and there is no result yet.
             (None, false) if is_probed => verdict,
             (_, false) => Verdict::Dead,
         }
     }
 }
 
+/// What the verdict of a server without a hold rests on.
 fn cause_of(instance: &Instance) -> VerdictCause<'_> {
     match &instance.withdrawn_by {
         Some(node) => VerdictCause::WithdrawnBy(node),

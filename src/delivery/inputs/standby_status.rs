@@ -16,22 +16,27 @@ pub struct StandIn<'a> {
     pub primary: &'a str,
     /// No server takes writes.
     pub is_read_only: bool,
+    /// The standby's instance of the app.
     pub instance: &'a Instance,
 }
 
 /// A site without a usable primary. No server can take writes until the operator chooses whose data counts.
 pub struct Vacancy<'a> {
     app: &'a str,
-    /// A primary that has gone back in time, or has lost its state.
+    /// A server that was the primary, but whose data is older than a standby's or whose state is lost.
     older: Option<&'a str>,
+    /// The server with the newest data, whether or not it is running.
     newest: &'a str,
-    /// The running server with the newest data.
+    /// The running server with the newest data. It is the one that reports the vacancy.
     pub reporter: &'a str,
 }
 
 impl AppDecision {
-    /// The primary to show in reports. `None` if that is this node, `me`, and it has to refuse writes for now.
+    /// The primary to show in reports. `None` if there is none, or if it is this node, `me`, and this node has to
+    /// refuse writes for now.
     pub fn confirmed_primary(&self, me: &str) -> Option<&str> {
+        // `is_only_writer` is set on the primary of a site with read-only standbys. `is_primary` also requires that it
+        // may take writes now.
         let is_in_doubt = self.instance(me).is_some_and(|own| own.is_only_writer && !is_primary(own));
         if is_in_doubt { None } else { self.primary.as_deref() }
     }
@@ -39,6 +44,7 @@ impl AppDecision {
     /// The site's vacancy, if it has a read-only standby and no primary with usable data.
     pub fn vacancy(&self) -> Option<Vacancy<'_>> {
         let primary = self.instances.iter().find(|server| server.is_only_writer);
+        // The site is vacant if its primary lacks data that a standby has, or if no primary is known at all.
         let is_vacant = primary.map_or(self.primary.is_none(), |primary| primary.stage.lacks_data());
         if !self.has_read_only_standby || !is_vacant {
             return None;
@@ -46,6 +52,7 @@ impl AppDecision {
 
         let running = || self.instances.iter().filter(|server| server.member.is_running());
         let newest = with_newest_data(self.instances.iter())?;
+        // Without a primary, name a running server that lacks data.
         let older = primary
             .or_else(|| running().find(|server| server.stage.lacks_data() && server.node != newest.node));
         Some(Vacancy {
@@ -59,12 +66,16 @@ impl AppDecision {
     /// The standby that serves in place of the primary, either through DNS or because the primary hands its visitors
     /// over.
     pub fn stand_in(&self) -> Option<StandIn<'_>> {
+        // No handler publishes the app.
         if !self.has_jobs {
             return None;
         }
         let primary = self.primary.as_deref()?;
+        // `is_out` means that the application on a server should get no visitors.
         let hands_over = self.instance(primary).is_some_and(is_out);
 
+        // Look among the desired servers. If the primary hands over, also look among the *backups*, the healthy servers
+        // that only `publish_max` keeps out of DNS.
         let desired = self.overall.desired.as_deref()?.iter();
         let backups = if hands_over { &self.overall.backups[..] } else { &[] };
         let backups = backups.iter().map(|(address, _)| address);
@@ -76,7 +87,8 @@ impl AppDecision {
     }
 }
 
-/// The age of a standby's copy of the data, in seconds. The copy was dated by the standby's clock.
+/// The age of a standby's last complete copy of the data, in seconds. `None` before its first copy. The time of the
+/// copy comes from the standby's clock.
 pub fn copy_age(standby: &Instance, unix_now: u64) -> Option<u64> {
     if standby.copied_at > 0 { Some(unix_now.saturating_sub(standby.copied_at.into())) } else { None }
 }

@@ -27,9 +27,10 @@ names! {
     pub enum Availability {
         Idle = "i",
         Running = "r",
-        /// It failed several times in a row, or has packet loss, so other nodes go first.
+        /// The handler has failed several times in a row on this node, or the node has packet loss. Other nodes go
+        /// first.
         Paused = "f",
-        /// It cannot be the runner, for example because the safety rules block it.
+        /// The node cannot be the runner, for example because the safety rules block it.
         #[default]
         Unable = "n",
     }
@@ -50,6 +51,7 @@ pub enum Hash {
 pub const NUMBER_MAX: u32 = 4_000_000_000;
 
 impl Tag {
+    /// The member's tag with this [`key`], if it has a valid one.
     pub fn of(member: &Member, key: &str) -> Option<Self> {
         member.tags().get(Name::Handler(key)).and_then(Self::parse)
     }
@@ -105,9 +107,11 @@ pub fn jobs_of(member: &Member) -> impl Iterator<Item = (&str, &str)> {
     member.tags().each(Name::Handler).filter_map(|(key, _)| key.split_once('.'))
 }
 
-/// The Runner rule: the available node that ran last stays the runner. Before the first run, rendezvous hashing picks
-/// one. Paused nodes count only if no other node is available.
+/// Elects the runner from each node's tag. Of the nodes that are able to run, the one that ran last stays the runner.
+/// Before the first run, a hash of the handler's and the node's names picks one (rendezvous hashing). Paused nodes
+/// count only if no other node is able to run.
 pub fn runner<'a>(handler: &str, tags: impl Iterator<Item = (&'a str, Tag)>) -> Option<&'a str> {
+    // The greatest tuple wins. The node's name breaks a tie.
     let rank = |(node, tag): (&'a str, Tag)| {
         let weight = if tag.number == 0 { rendezvous(handler, node) } else { 0 };
         (tag.state != Availability::Paused, tag.number, weight, node)
@@ -116,8 +120,8 @@ pub fn runner<'a>(handler: &str, tags: impl Iterator<Item = (&'a str, Tag)>) -> 
     first.map(|(.., node)| node)
 }
 
-/// The weight of `node` for `handler` (Thaler and Ravishankar 1998). FNV-1a mixes its last bytes badly, so the result
-/// goes through SplitMix64.
+/// The weight of `node` for `handler` in rendezvous hashing (Thaler and Ravishankar 1998). The hash FNV-1a mixes its
+/// last bytes badly, so the result is scrambled once more by `Rng`, which is SplitMix64.
 fn rendezvous(handler: &str, node: &str) -> u64 {
     let low = Fnv::start().field(handler.as_bytes()).field(node.as_bytes()).hash();
     let high = Fnv::start().field(node.as_bytes()).field(handler.as_bytes()).hash();

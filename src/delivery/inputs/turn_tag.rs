@@ -5,6 +5,7 @@ use crate::membership::Member;
 use crate::tags::{Entry, Name};
 use crate::view;
 
+/// What a server announces about its turn.
 pub struct TurnTag<'a> {
     pub stage: Stage,
     /// The apps that the turn has taken out, separated by commas, or `*` for all.
@@ -12,21 +13,25 @@ pub struct TurnTag<'a> {
 }
 
 names! {
+    /// How far the turn is.
     pub enum Stage {
-        /// The server drains, or runs the command.
+        /// The server waits for its visitors to leave, or runs the operator's command.
         Working = "working",
         /// The command or the reboot is over, and the apps are not up yet.
         Checking = "checking",
+        /// The turn has failed.
         Failed = "failed",
     }
 }
 
 impl<'a> TurnTag<'a> {
+    /// The member's tag, if it has a turn.
     pub fn of(member: &'a Member) -> Option<Self> {
         let (stage, apps) = member.tags().get(Name::Run)?.split_once(':')?;
         Some(Self { stage: Stage::named(stage)?, apps })
     }
 
+    /// The tag's name and value, as this node announces them.
     pub fn entry(&self) -> Entry {
         Name::Run.with(&format!("{}:{}", self.stage.as_str(), self.apps))
     }

@@ -14,25 +14,29 @@ use crate::time::Instant;
 
 /// The cluster as this node sees it in one pass.
 pub struct World<'a> {
+    /// This node's name.
     pub node: &'a str,
+    /// The cluster's name.
     pub cluster: &'a str,
     /// The date in seconds since 1970, or 0 if it is unknown.
     pub unix_now: u64,
     /// All members, including this node.
     pub members: &'a [&'a Member],
     pub apps: &'a [AppDecision],
-    /// The result of the node rules: settle, self-check, witness and quorum.
+    /// Whether the safety rules let this node change anything. The error names the rule that forbids it: the node has
+    /// just started (`settle`), fails its self-check, reaches too few witnesses, or lacks a quorum.
     pub may_act: Result<(), Reason>,
     /// When this node last got the right to act, after it was off, faulty or without quorum.
     pub acts_since: Option<Instant>,
     /// Exactly half of the voters are alive.
     pub is_half: bool,
-    /// Exactly half of the voters are alive, and the voter whose name sorts first is in the other half. This breaks the tie
-    /// between two halves: the later one repeats its runs less often.
+    /// Exactly half of the voters are alive, and the voter whose name sorts first is not among them. This tells the two
+    /// halves of a split apart. The *later* half, the one without that voter, repeats its runs less often.
     pub is_later_half: bool,
     /// `"on_no_quorum": "withdraw_self"` is set, so a failed member may have removed its own addresses.
     pub peers_withdraw: bool,
-    /// The peers were reached since the start, or `settle` is over. Until then the members may be out of date.
+    /// This node has reached its peers since its start, or has waited for the time of the setting `settle`. Until then
+    /// the member list may be out of date.
     pub is_past_settle: bool,
     /// A voter that was never seen alive.
     pub never_seen: Option<&'a str>,
@@ -44,12 +48,13 @@ pub struct World<'a> {
 #[derive(Clone, Debug, Default)]
 pub struct AppDecision {
     pub name: Box<str>,
+    /// The app's instances, sorted by node.
     pub instances: Vec<Instance>,
-    /// The state of the site, for reports. The safety rules use the damped state in `need`.
+    /// The current state of the site, for reports. The safety rules use `need` instead, which changes more slowly.
     pub site: SiteState,
     /// How much the site needs this server.
     pub need: Need,
-    /// The servers that wait after an absence of their node. Only reports read this.
+    /// The servers that a hold keeps out of DNS after their node was away. Only reports read this.
     pub holds: Vec<(Rc<str>, HeldOut)>,
     /// Set while this node's own checks of the app have no result. No job of the app runs here until they do.
     pub awaits_checks: bool,
@@ -57,19 +62,20 @@ pub struct AppDecision {
     pub other_file: Option<Rc<str>>,
     /// Whether any handler publishes the app.
     pub has_jobs: bool,
-    /// The decisions that differ from `overall`, by handler. Each handler has its own record, and so its own decision.
+    /// The decisions that differ from `overall`, by handler. They can differ because a decision depends on what the
+    /// handler has published so far.
     pub differing: Vec<(Box<str>, Decision)>,
     /// All handlers' decisions together, for `status` and the log.
     pub overall: Decision,
     /// The addresses that the app's handlers may have published, if that is known.
     pub published: Option<Addresses>,
-    /// The explanation of a node's check result. It is only known for this node.
+    /// This node's name, and the explanation of its check result. The explanations of other nodes are not known.
     pub why: Option<(Rc<str>, Box<str>)>,
     /// The probes of failed members' public addresses, with their times. A run waits until they are fresh.
     pub verified: Vec<Verified>,
     /// Why this node's instance is down or in maintenance.
     pub cause: Option<String>,
-    /// Whether the public endpoints of failed members have answered their last probe.
+    /// For each failed member that was probed: whether its public endpoint has answered the last probe.
     pub sites: Vec<(Rc<str>, bool)>,
     /// Whether `publish_max` is set, so that healthy servers may be kept out of DNS.
     pub has_backups: bool,
@@ -78,10 +84,11 @@ pub struct AppDecision {
     pub has_read_only_standby: bool,
     /// Whether `copy` is set, so that the standbys announce the age of their data.
     pub has_copy_ages: bool,
-    /// The addresses that can take this server's visitors, by the fence rule. If there are none, this server must not
-    /// refuse visitors.
+    /// The addresses that can take this server's visitors while its door should be closed. If there are none, this
+    /// server must not refuse visitors.
     pub substitutes: Vec<Address>,
-    /// The app's ports on this node. It is empty if the app is down here because it answers with errors.
+    /// The app's ports on this node, which another app's `fence` handler must leave open. It is empty if the app is
+    /// down here because it answers with errors.
     pub serving_ports: Vec<u16>,
 }
 
@@ -92,12 +99,14 @@ pub struct Verified {
     /// When the probe began and ended; `None` if none has ended yet.
     pub last: Option<(Instant, Instant)>,
     pub answered: bool,
-    /// When a later probe began that this machine could not send. Such a member stays published and delays no run.
+    /// When this machine last tried a newer probe and could not even send it. That says nothing about the member, so it
+    /// stays published, and no run waits for the probe.
     pub unsendable_at: Option<Instant>,
 }
 
 impl<'a> World<'a> {
-    /// Whether the node rules allow a handler with this `where` to run. Alerts need no quorum.
+    /// Whether the safety rules let this node run a handler with this `where`. A handler with `"quorum": "off"`
+    /// (`Place::OnePerSide`) needs no quorum.
     pub fn allows(&self, place: Place) -> Result<(), &Reason> {
         match &self.may_act {
             Err(reason) if place == Place::OnePerSide && reason.is_quorum() => Ok(()),
@@ -132,6 +141,7 @@ impl<'a> World<'a> {
 }
 
 impl AppDecision {
+    /// The safety rules' decision for one of the app's handlers.
     pub fn decision_for(&self, handler: &str) -> &Decision {
         let found = self.differing.iter().find(|(name, _)| **name == *handler);
         found.map_or(&self.overall, |(_, decision)| decision)
@@ -148,7 +158,9 @@ impl AppDecision {
     }
 }
 
+/// The cause of a failed member of which nothing answers.
 pub const NOT_REACHABLE: &str = "not reachable";
+/// The cause of a failed member whose app still answers at its public address.
 pub const ONLY_PICORED_FAILED: &str = "its picored does not answer";
 
 /// Describes a failed member.

@@ -17,6 +17,8 @@ impl Job {
         pass: &mut Pass<'_>,
         config: &Config,
     ) -> Option<Question> {
+        // `dns_watch` plans its next question here. It asks more often while the job repeats its runs every minute
+        // (`is_repair`).
         let is_check_due = self.dns_watch.next_check().is_some_and(|at| pass.has_reached(at));
         if is_check_due {
             self.dns_watch.handle_check(pass.now, self.resync.is_repair());
@@ -30,7 +32,8 @@ impl Job {
         )
     }
 
-    /// Returns whether a fault of the Audit rule has begun or ended.
+    /// Gives the name servers' answer to both rules. Returns whether a *fault* has begun or ended, which is a lasting
+    /// difference between DNS and the published set.
     pub(in crate::delivery) fn handle_finding(&mut self, now: Instant, finding: &AuditFinding) -> bool {
         self.dns_watch.handle_answer(finding.is_displaced);
         self.audit.handle_finding(now, finding)

@@ -1,9 +1,12 @@
-//! Part of the Resync rule: a primary that has lost its partner watches DNS for its own address.
+//! A primary that has lost contact with its standby watches DNS for its own address.
 //!
 //! If a partition splits the voters in halves, the standby publishes itself, because the primary may be dead. A primary
 //! that is alive is then *displaced*. So it asks the name servers every few seconds, and runs the handler as soon as
 //! its address is gone. It then pauses the watch, so that two sides that both think they have the primary do not keep
 //! overwriting each other.
+//!
+//! This is part of the Resync rule (`resync.rs`). A *resync* is a run that repeats the published set in case somebody
+//! else has changed DNS. Resyncs are frequent in the first 15 minutes of a partition, and then slow down.
 
 use core::time::Duration;
 
@@ -15,16 +18,17 @@ const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// How often a primary checks DNS once the resyncs have slowed down.
 const CHECK_LATER_EVERY: Duration = Duration::from_secs(30);
 
-/// The longest pause in watching DNS after a primary has restored its address. A former primary that has booted assumes
-/// that this one is dead if DNS stays unchanged (`safety/role/wait.rs`).
+/// How long the watch pauses after a primary has restored its address. This must be shorter than the time between the
+/// trials in `safety/role/wait.rs`. There, a former primary that has booted publishes itself as a trial, and assumes
+/// that this primary is dead if nobody undoes that.
 const WATCH_REST: Duration = Duration::from_secs(10 * 60);
 
 /// One job's watch of DNS.
 #[derive(Default)]
 pub struct DnsWatch {
     state: WatchState,
-    /// Set if the name servers' last answer had none of the published addresses. A second such answer in a row starts no
-    /// further run, because the name servers may just be slow to show the first one.
+    /// Set if the name servers' last answer had none of the published addresses. A second such answer in a row starts
+    /// no further run, because the name servers may just be slow to show the result of the first run.
     was_displaced: bool,
 }
 
@@ -44,7 +48,9 @@ enum WatchState {
 }
 
 impl DnsWatch {
-    /// Starts or stops the watch. Returns whether a run is due, because the other half has replaced the primary in DNS.
+    /// Starts or stops the watch. `is_primary_in_half` is set while exactly half of the voters are alive, and this half
+    /// has the primary and can publish it. Returns whether a run is due, because the other half has replaced the
+    /// primary in DNS.
     pub fn update(&mut self, now: Instant, is_primary_in_half: bool) -> bool {
         if !is_primary_in_half {
             *self = Self::default();
@@ -77,7 +83,8 @@ impl DnsWatch {
         self.was_displaced = is_displaced;
     }
 
-    /// Notes that a run begins. If it restores the primary's address, the watch rests afterwards.
+    /// Notes that a run begins. If the run restores the primary's address, the watch rests afterwards. After any other
+    /// run, the next `update` starts it afresh.
     pub fn handle_run(&mut self, now: Instant) {
         let resting = WatchState::Resting { until: now + WATCH_REST };
         self.state = if self.state == WatchState::Displaced { resting } else { WatchState::Off };

@@ -24,12 +24,13 @@ impl Job {
         app: &AppDecision,
         plan: &NextRun,
     ) -> Option<&'static str> {
-        // Only a run that publishes the whole set is useful if nothing has changed.
+        // Only a run that publishes the whole set is useful if nothing has changed. A run that `withdraws` only removes
+        // this node's own addresses.
         let publishes_all = config.mode == Mode::Sync && !plan.withdraws;
-        let is_stale = publishes_all && self.is_resync_due(pass, config, app, plan);
+        let wants_resync = publishes_all && self.is_resync_due(pass, config, app, plan);
         let record = self.record();
-        // Reasons to run although no address changes.
-        let repeats = publishes_all && (!record.certain || is_stale || self.manual.is_pending());
+        // The reasons to run although no address changes. `manual` is pending after `picored sync`.
+        let repeats = publishes_all && (!record.certain || wants_resync || self.manual.is_pending());
         if plan.change.is_empty() && !repeats {
             return None;
         }
@@ -43,6 +44,7 @@ impl Job {
         }
 
         let record = self.record();
+        // A run has no hash if it has failed or has never ended. This run then repeats its work.
         let unfinished = record.newest_run().filter(|(_, run)| run.hash.is_none());
         if let Some((node, _)) = unfinished {
             return if *node == self.replica.me { "retry" } else { "takeover" };
@@ -68,6 +70,7 @@ impl Job {
     ) -> bool {
         let desired: Vec<&Instance> =
             app.instances.iter().filter(|instance| instance.is_in(&plan.desired)).collect();
+        // The frequent resyncs after a server's removal end once no server has to stay out.
         if app.instances.iter().all(|instance| !is_kept_out(instance, &plan.desired)) {
             self.resync.handle_none_out();
         }
@@ -80,6 +83,7 @@ impl Job {
             app.primary.as_deref(),
         );
         let is_displaced = self.is_displaced(pass, config, app, &desired);
+        // `resync: 0` turns all resyncs off.
         !config.resync.is_zero() && (is_displaced || due_at.is_some_and(|at| pass.has_reached(at)))
     }
 
@@ -92,10 +96,14 @@ impl Job {
         app: &AppDecision,
         desired: &[&Instance],
     ) -> bool {
+        // The primary must be desired and healthy. One in the stage `Trial` has just booted and publishes itself only
+        // once, as a test, so it must not fight for the name.
         let has_primary = desired.iter().any(|server| {
             app.primary.as_ref() == Some(&server.node) && server.is_good() && server.stage != Stage::Trial
         });
+        // `is_audited` means that the handler's DNS names are known, so that the name servers can be asked.
         let can_repair = self.is_runner && pass.world.may_act.is_ok() && is_audited(config);
+        // `is_half` means that exactly half of the voters are alive.
         self.dns_watch.update(pass.now, pass.world.is_half && has_primary && can_repair)
     }
 }

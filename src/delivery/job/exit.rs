@@ -25,7 +25,8 @@ impl Job {
         let Some(current) = self.current.take() else { return };
         let succeeded = result == RunResult::Success;
 
-        // A retry or the next `picored1` call continues this run's work, so it needs no new debounce.
+        // The *debounce* is the wait after a run has become due. A retry or the next `picored1` call continues this
+        // run's work and needs no new one, so it counts as due since this run started.
         if current.call.is_some() || !succeeded {
             self.due_since = self.state.last.as_ref().map(|last| last.started);
         }
@@ -52,23 +53,27 @@ impl Job {
     /// Keeps the last line that the run has printed, for `status`, the alerts and the peers.
     fn keep_last_line(&mut self, current: &CurrentRun, succeeded: bool) {
         let text = self.state.last.as_deref().map(LastRun::last_line).unwrap_or_default();
-        // `changed` is the output of the last run that changed something. A routine run that prints "unchanged" does not
-        // replace it.
+        // `said` has the last line of the newest run in `text`, and in `changed` that of the last run that changed
+        // something. So a routine run that prints "unchanged" does not hide what was last done.
         let changed = if succeeded && (current.has_change || self.said.is_none()) {
             text.as_str().into()
         } else {
             self.said.as_ref().map(|said| said.changed.clone()).unwrap_or_default()
         };
+        // The number of this run.
         let number = current.on_success.generation;
         let node = (*self.replica.me).into();
         self.handle_said(&Said { number, node, ok: succeeded, text: text.into(), changed });
     }
 
+    /// Enters a successful run into the record.
     fn succeed(&mut self, now: Instant, config: &Config, current: &CurrentRun, out: &mut Outbox) {
         self.state.report_end(now, config, out);
         self.merge(now, config, &current.on_success, out);
+        // The record now shows what this process has really published.
         self.is_record_trusted = true;
 
+        // A `picored sync` is complete once nothing is left to change.
         if self.manual.has_started() && self.record().change_to(&current.desired).is_empty() {
             self.manual.end();
         }
@@ -77,10 +82,12 @@ impl Job {
         }
     }
 
+    /// Counts a failed run and plans its retry.
     fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         self.state.fail(now, config, result, out);
-        // After `FAILURES_MAX` failures this node lets the others go first. If it has run and failed once more, no other
-        // node has done the work either, so the operator is told.
+        // After `FAILURES_MAX` failures this node lets the others go first. If it has run and failed once more, no
+        // other node has done the work either, so the operator is told. The operator is also told when a fatal exit
+        // code has disabled the handler here (`gave_up`).
         if self.state.retry.failures == FAILURES_MAX + 1 || self.state.retry.gave_up {
             out.report(config, Some(&self.app), ReportKind::Failing);
         }

@@ -1,5 +1,5 @@
-//! The First run rule: while the published set is unknown, a run waits until it cannot remove a server just because
-//! this node has not heard of it yet.
+//! The First run rule: while the published set is unknown, a run waits until this node has heard of all servers.
+//! Otherwise it could remove a healthy server from DNS.
 //!
 //! For example, three servers are in DNS, and picored starts on the first. A run at that moment would publish only that
 //! one. Each function returns what there is to wait for, or `None` if the run may start.
@@ -15,13 +15,15 @@ use crate::time::Instant;
 
 /// What the first run of a job is waiting for. `since` is when the job was configured.
 pub fn wait(pass: &mut Pass<'_>, config: &Config, app: &AppDecision, since: Instant) -> Option<FirstRunWait> {
+    // `ROLLOUT_TIME` is how long a new configuration may take to reach all servers.
     let is_new = !pass.has_reached(since + ROLLOUT_TIME);
     let world = pass.world;
     match config.place {
         Place::One | Place::OnePerSide => {
             for_voters_and_checks(world, app).or_else(|| without_app(world, config, &app.name, is_new))
         }
-        // Such a handler serves its own machine, which may not work without it.
+        // A handler with `where: all` configures its own machine, which may not work until it has run. So it only waits
+        // while the job is new.
         Place::All if is_new => for_voters_and_checks(world, app),
         Place::All | Place::SelfOnly => None,
     }
@@ -36,15 +38,15 @@ fn for_voters_and_checks(world: &World<'_>, app: &AppDecision) -> Option<FirstRu
     Some(FirstRunWait::CheckResult { node: instance.node.clone() })
 }
 
-/// The wait for a running member that has the handler, but not for `app`. After [`ROLLOUT_TIME`] that counts as
-/// intended, unless the member has an app that is unknown here: it may be the same app under another name.
+/// The wait for a running member that has the handler, but not for `app`. The member has probably not loaded the new
+/// configuration yet. Once the job is no longer new, the difference counts as intended. The wait then only goes on if
+/// the member runs the handler for an app that this node's handler lacks, because that may be the same app under
+/// another name.
 fn without_app(world: &World<'_>, config: &Config, app: &str, is_new: bool) -> Option<FirstRunWait> {
     let mut running = world.others().filter(|member| member.state.is_running());
-    // The member lacks `app`, and has the handler for another app. Once the job is no longer new, only an app that this
-    // node's handler lacks counts.
     let member = running.find(|member| {
-        apps_of(member, config).all(|other| other != app)
-            && apps_of(member, config).any(|other| is_new || !config.has_app(other))
+        let lacks_app = apps_of(member, config).all(|other| other != app);
+        lacks_app && apps_of(member, config).any(|other| is_new || !config.has_app(other))
     })?;
     Some(FirstRunWait::MissingApp { node: member.name.clone() })
 }

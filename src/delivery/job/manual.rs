@@ -17,14 +17,18 @@ const MANUAL_MAX: Duration = Duration::from_secs(600);
 pub struct ManualSync(Option<SyncCommand>);
 
 struct SyncCommand {
+    /// When the command lapses.
     until: Instant,
+    /// The command was given with `--force`.
     force: bool,
     has_started: bool,
 }
 
 impl Job {
-    /// Takes the command. `force` also lifts `max_remove`.
+    /// Takes the command, and ends any wait after failed runs. `force` also lifts the setting `max_remove`, the limit
+    /// on the share of addresses that may be removed within five minutes.
     pub(in crate::delivery) fn sync(&mut self, now: Instant, force: bool) {
+        // After a fatal exit code, only a reload lets the handler run again.
         if self.state.retry.gave_up {
             return;
         }

@@ -59,8 +59,9 @@ pub struct Job {
     // What has been published.
     /// This node's version of the record.
     pub(super) replica: Replica,
-    /// Set once this process has run the job, or has seen a peer that has it. Until then, the record may date from
-    /// before the site was removed from the other servers' configuration.
+    /// Set once this process has run the job successfully, or has seen a running peer that has the job. Until then the
+    /// record comes only from the state file, and may be out of date: the other servers may have dropped the site while
+    /// this node was off.
     is_record_trusted: bool,
     /// The hash of the handler's settings when the record last got a successful run.
     settings_hash: u32,
@@ -73,18 +74,26 @@ pub struct Job {
     is_runner: bool,
     /// When the job was configured.
     created: Instant,
-    /// When the next run became due. The debounce counts from then.
+    /// When the next run became due. The *debounce*, the wait that lets changes close together share one run, counts
+    /// from then.
     due_since: Option<Instant>,
+    /// The run that is under way.
     current: Option<Box<CurrentRun>>,
     /// The repeated and failed calls of a `picored1` handler. `None` in mode `sync`.
     calls: Option<Box<Calls>>,
 
     // One field for each rule that has its own state and its own file.
+    /// The operator's `picored sync`, if one is in effect.
     manual: ManualSync,
+    /// The schedule of the runs that repeat an unchanged set.
     resync: Resync,
+    /// A primary's watch on DNS during a partition.
     dns_watch: DnsWatch,
+    /// The probes of failed members that the next run waits for.
     verify: ProbeWait,
+    /// Whether the name servers show what was published.
     pub(super) audit: Audit,
+    /// Whether the runner keeps publishing another set than this node would.
     mismatch: ConfigMismatch,
     /// Set while this node, as the next in line, waits for the runner to start a run that is due.
     overdue: Option<Overdue>,
@@ -101,17 +110,22 @@ struct NextRun {
 /// The run that is under way.
 struct CurrentRun {
     desired: Addresses,
+    /// The one address of a `picored1` run. `None` in mode `sync`.
     call: Option<AddressCall>,
+    /// The run adds or removes an address.
     has_change: bool,
+    /// The run removes an address.
     removes: bool,
-    /// The record as it will be if the run succeeds. It is then merged, which detects any runs that overlapped this
-    /// one.
+    /// The record as it will be if the run succeeds. It is then merged into the job's record like a peer's, which
+    /// reveals any runs on other nodes that overlapped this one.
     on_success: Record,
 }
 
 impl Job {
     pub(super) fn new(me: &Rc<str>, config: &Config, app: &str, now: Instant) -> Self {
-        // A node's own `picored1` table starts empty. Anything else may have been published before picored came.
+        // A `picored1` handler that is not shared keeps a table on its own machine, which is empty at first. For any
+        // other handler the published set is unknown, because addresses may have been published before picored was
+        // installed.
         let starts_empty = config.mode == Mode::Picored1 && !config.place.is_one();
         let record = Record { published: starts_empty.then(Addresses::default), ..Record::default() };
         Self {
@@ -130,7 +144,9 @@ impl Job {
         let config = handler.config;
         let app = pass.world.app(&self.app)?;
         self.expire_manual_sync(pass);
+        // Who is the runner? `first_run` is what the job's very first run still has to wait for.
         let first_run = self.update_availability(pass, handler, app);
+        // The watch on the runner ends here, unless `watch_runner` below renews it.
         let overdue = self.overdue.take();
         let runner = self.find_runner(config, pass.world, app);
         self.is_runner = runner == Some(pass.world.node);
@@ -146,6 +162,7 @@ impl Job {
             }
             return None;
         }
+        // There is no plan while the safety rules have not decided on a set.
         let Some(plan) = plan else {
             let guard = app.decision_for(&config.name).guard.clone();
             self.skip_run(pass, config, Some(Waiting::Undecided(guard)));
@@ -160,12 +177,14 @@ impl Job {
 
         // May this node make it?
         if let Some(waiting) = self.blocked(pass, config, app, &plan, first_run, runner) {
+            // The run is left to the runner, so watch that the runner starts it.
             if let Waiting::Runner(Some(runner)) = &waiting {
                 self.watch_runner(pass, handler, runner, overdue);
             }
             self.skip_run(pass, config, Some(waiting));
             return None;
         }
+        // A removal does not wait if the handler has only asked to delay a run without one.
         if !plan.change.remove.is_empty() {
             self.state.retry.handle_removal();
         }
@@ -176,6 +195,7 @@ impl Job {
             return None;
         }
         let purpose = self.purpose(&plan);
+        // The handlers of one program must not start too often, because they share a provider's rate limit.
         if !self.passes_pace(pass, config, purpose) {
             return None;
         }

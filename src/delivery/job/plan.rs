@@ -21,14 +21,17 @@ impl Job {
     ) -> Option<NextRun> {
         let decision = app.decision_for(&config.name);
 
-        // A runner that can see this node would add its addresses again.
+        // A shared job only withdraws while there is no runner. A runner that can see this node would add its addresses
+        // again.
         let is_alone = runner.is_none() || !config.place.is_one();
         let may_withdraw = config.mode == Mode::Sync && is_alone;
+        // `withdrawal` is set if this node should withdraw. It is the set that remains without this node's addresses.
         if may_withdraw && let Some(remaining) = decision.withdrawal.clone() {
             let change = Change::between(self.record().addresses(), &remaining);
             return Some(NextRun { desired: remaining, change, withdraws: true });
         }
 
+        // With `where: self`, the handler publishes only this node's part of the set.
         let desired = config.own_part(world.node, decision.desired.as_ref()?);
         let mut change = self.record().change_to(&desired);
         self.adjust_for_picored1(world, config, app, &desired, &mut change);
@@ -36,7 +39,8 @@ impl Job {
     }
 
     /// A `picored1` handler is called once for each address of `change`. This adds the calls that `picored sync` asks
-    /// for, and drops those that would add a server that is out of service. It does nothing in mode `sync`.
+    /// for, and drops those that would add a server that is *out of service*, because it has left or is in maintenance.
+    /// It does nothing in mode `sync`.
     fn adjust_for_picored1(
         &mut self,
         world: &World<'_>,
@@ -51,7 +55,9 @@ impl Job {
         }
         calls.plan(change, desired, app.decision_for(&config.name));
 
-        // The rule min_up also keeps addresses that a failed run may have removed. That is no reason to add them again.
+        // The desired set can have such a server. The safety rule `min_up` keeps addresses in it so that DNS does not
+        // run empty, even those that a failed run may have added or removed. Such an address gets no call to add it,
+        // unless it is known to be published.
         let out_of_service = app.addresses(&|instance| !instance.is_in_service());
         let published = self.record().addresses();
         change.add.retain(|address| !out_of_service.contains(address) || contains(published, address.addr));

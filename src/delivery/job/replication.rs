@@ -18,7 +18,7 @@ use crate::safety::addresses::contains;
 use crate::time::Instant;
 
 impl Job {
-    /// Notes the runs that the members' tags announce, and gives up on those whose record does not arrive.
+    /// Notes the runs that the members' tags announce, and deals with those whose record does not arrive.
     pub(in crate::delivery) fn read_tags(
         &mut self,
         pass: &mut Pass<'_>,
@@ -28,7 +28,9 @@ impl Job {
         for member in pass.world.others() {
             if let Some(tag) = Tag::of(member, &self.state.key) {
                 self.replica.handle_tag(pass.now, &member.name, tag);
-                // Just after a start, even the tags of a member that was heard may be out of date.
+                // A running peer has the job, so the site still exists, and the record from the state file can be
+                // trusted. That only counts once this node has settled after its start, because until then the peers'
+                // tags may be out of date.
                 self.is_record_trusted |=
                     pass.world.is_past_settle && member.heard && member.state.is_running();
             }
@@ -40,14 +42,18 @@ impl Job {
     /// hash of the set that the run published, so this node may recognize that set. Otherwise all addresses become doubtful.
     fn reconstruct_lost_run(&mut self, pass: &mut Pass<'_>, config: &Config, peer_runs: &PeerRuns) {
         let Some((node, missing)) = self.replica.newest_missing() else { return };
+        // The run is lost when the search for its record has ended, and the run is no longer under way.
         let is_lost =
             pass.has_reached(missing.lost_at) && !peer_runs.is_running(pass.now, node, &self.state.key);
         let Some(app) = pass.world.app(&self.app) else { return };
         let recognized = self.replica.recognize(app.decision_for(&config.name).desired.as_ref());
 
+        // Version 0.1 cannot be asked for its record. If the set is recognized, there is no reason to wait.
         let is_old_version = pass.world.member(node).is_some_and(|member| !fetch::serves_records(member));
         if is_lost || (is_old_version && recognized.is_some()) {
-            // A `sync` run drops servers that are out of service anyway. `picored1` needs a call for each.
+            // These addresses become doubtful if the set is not recognized. A `sync` run replaces the whole set, so it
+            // drops the servers that have left or are in maintenance anyway. A `picored1` handler needs a call for each
+            // of them.
             let known = app.addresses(&|instance| instance.is_in_service() || config.mode == Mode::Picored1);
             let record = self.replica.reconstruct(recognized, &known);
             self.merge(pass.now, config, &record, pass.out);
@@ -62,7 +68,8 @@ impl Job {
         record: &Record,
         out: &mut Outbox,
     ) {
-        // The other record may know more about a run of the previous process: that it began, or that it succeeded.
+        // The other record may know more than this one about this node's last run before a restart. If that run has no
+        // result and is still the newest, its process may be running as an *orphan*, and the next run waits for it.
         let own_run = record.run_of(&self.replica.me);
         if own_run > self.replica.own_run() {
             let is_unfinished = own_run.hash.is_none();
@@ -70,12 +77,14 @@ impl Job {
             self.state.orphan_until = may_be_running.then(|| now + config.patience());
         }
 
+        // `generation` is the number of the last successful run.
         let generation = self.record().generation;
         let before = self.record().published.clone().unwrap_or_default();
         if let Some(with) = self.replica.merge(now, record) {
             out.report(config, Some(&self.app), ReportKind::Overlapped { with });
         }
 
+        // After a removal, the set is repeated more often for a while (`resync.rs`).
         let has_removed = before.iter().any(|address| !contains(self.record().addresses(), address.addr));
         if has_removed {
             self.resync.handle_removal(now);
@@ -85,7 +94,7 @@ impl Job {
         }
     }
 
-    /// Keeps the last line of a run, unless that of a newer run is already known.
+    /// Keeps `said`, the last line that a run has printed, unless that of a newer run is already known.
     pub(in crate::delivery) fn handle_said(&mut self, said: &Said) {
         let is_newer = self.said.as_ref().is_none_or(|own| own.number < said.number);
         if is_newer && self.replica.is_plausible(said.number) {
@@ -107,6 +116,7 @@ impl Job {
         }
     }
 
+    /// Loads the job's part of the state file.
     pub(in crate::delivery) fn restore(
         &mut self,
         now: Instant,
@@ -116,11 +126,14 @@ impl Job {
     ) {
         self.settings_hash = saved.settings.unwrap_or(self.settings_hash);
         self.replica.record = saved.record;
+        // What the name servers were found to answer wrongly, and the DNS records that no handler updates.
         self.audit.fault = saved.dns_differs;
         self.audit.unmanaged = saved.unmanaged;
         if let Some(calls) = &mut self.calls {
             calls.requested_by_sync = saved.repeat;
         }
+        // A run was under way when the file was written. Its process may still be running, so the next run waits for
+        // it.
         if let Some(started) = saved.running_since {
             self.state.adopt_orphan(now, unix_now, config, started);
         }

@@ -4,7 +4,8 @@
 //! Normally it runs every `resync`. But a missing member may have written to DNS, from the other side of a partition or
 //! while this node was off. So after a member goes missing, or this node gets the right to act while one is missing,
 //! there are *frequent* runs (*repairs*): one a minute for 15 minutes. Then the pauses double. The same schedule
-//! follows the removal of a server, because a push of the whole zone would bring it back.
+//! follows the removal of a server, because another tool that uploads the whole zone would bring the server's address
+//! back.
 //!
 //! `dns_watch.rs` has one more reason for a resync, which concerns only a primary.
 
@@ -19,6 +20,7 @@ use crate::time::{Instant, earliest};
 
 /// The pause between the frequent runs. After [`FREQUENT_FOR`] it doubles with each run, up to `resync`.
 const PAUSE: Duration = Duration::from_secs(60);
+/// For how long the runs are frequent.
 const FREQUENT_FOR: Duration = Duration::from_secs(15 * 60);
 /// A frequent run is skipped if another run ended less than this before it.
 const GAP_MIN: Duration = Duration::from_secs(10);
@@ -35,8 +37,9 @@ pub struct Resync {
 #[derive(Clone, Copy)]
 struct PlannedResync {
     at: Instant,
-    /// When the previous run ended. Any later run makes this plan obsolete.
+    /// When the record had last changed at the time of planning. Any later run makes this plan obsolete.
     after: Instant,
+    /// The run is one of the frequent ones.
     is_frequent: bool,
 }
 
@@ -51,8 +54,8 @@ impl Resync {
         self.removed_at = None;
     }
 
-    /// When a job is due whose record last changed at `last`. `key` is its tag, and `desired` are the instances that it
-    /// would publish.
+    /// When the next resync is due. `last` is when the job's record last changed, `key` names the job's tag, and
+    /// `desired` are the instances that the job would publish. `None` if no resync may run now.
     pub fn due_at(
         &mut self,
         config: &Config,
@@ -70,11 +73,11 @@ impl Resync {
             desired.iter().any(|server| server.member == State::Dead && server.since > last);
         let may_undo_withdrawal = world.peers_withdraw && has_new_failure;
 
-        let doubted = doubted_since(world, key);
-        // The frequent runs count from the later of two causes: a missing member, or a removal. The removal's own run
-        // counts as the first of them. Adding half a pause here, and another half in `scheduled`, puts the next a whole
-        // pause after it.
-        let since = match doubted.max(self.removed_at.map(|at| at + PAUSE / 2)) {
+        let may_differ_since = others_may_have_written_since(world, key);
+        // The schedule begins at the later of two causes: a missing member, or a removal. `scheduled` normally puts the
+        // first run half a pause after the beginning. A removal has just had its run, so its schedule begins half a
+        // pause later, and the next run comes a whole pause after the removal.
+        let since = match may_differ_since.max(self.removed_at.map(|at| at + PAUSE / 2)) {
             Some(since) if config.place.is_one() && !may_undo_withdrawal => since,
             _ => return Some(last + config.resync),
         };
@@ -89,8 +92,9 @@ impl Resync {
         self.planned =
             Some(PlannedResync { at, after: last, is_frequent: at <= since + FREQUENT_FOR + PAUSE });
 
-        // Broken servers must not replace the healthy ones that the other side may have published.
-        let may_write = doubted.is_none() || desired.iter().any(|it| it.is_good());
+        // While a member is missing, the other side may have published healthy servers. A resync must not replace them
+        // with a set in which no server is healthy.
+        let may_write = may_differ_since.is_none() || desired.iter().any(|it| it.is_good());
         if may_write { Some(at) } else { None }
     }
 
@@ -100,8 +104,9 @@ impl Resync {
     }
 }
 
-/// Whether this node is in the half of a split that resyncs less often. With two servers, that is the standby. With a
-/// third server that has failed, the role does not tell the halves apart.
+/// Whether this node is in the *later half* of an even split, the half that resyncs less often. In a cluster of two,
+/// that is the standby. In a larger cluster, the primary may be in neither half because it has failed, so the voters'
+/// names decide (`World::is_later_half`).
 fn is_later_half(world: &World<'_>, primary: Option<&str>) -> bool {
     match primary {
         Some(primary) if world.is_half && world.members.len() == 2 => primary != world.node,
@@ -109,13 +114,15 @@ fn is_later_half(world: &World<'_>, primary: Option<&str>) -> bool {
     }
 }
 
-/// Since when another node may have written unnoticed. `None` if no node that can run the job is missing.
-fn doubted_since(world: &World<'_>, key: &str) -> Option<Instant> {
+/// Since when another node may have written to DNS unnoticed: the last failure of a member that can run the job, or the
+/// time at which this node got the right to act, whichever is later. `None` if no such member is missing.
+fn others_may_have_written_since(world: &World<'_>, key: &str) -> Option<Instant> {
     let lost_at = failed(world, key).map(|member| member.since).max();
     if lost_at.is_some() || world.never_seen.is_some() { lost_at.max(world.acts_since) } else { None }
 }
 
-/// Whether a node that is missing now was already missing at `at`. The others have shown their records since.
+/// Whether a node that is missing now was already missing at `at`. A member that was never heard of since this process
+/// started counts as missing all along. One that failed only later has had the chance to show its record.
 fn was_missing_at(world: &World<'_>, key: &str, at: Instant) -> bool {
     world.never_seen.is_some() || failed(world, key).any(|member| member.since <= at || !member.heard)
 }

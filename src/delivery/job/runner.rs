@@ -26,18 +26,23 @@ impl Job {
             if is_first { first_run::wait(pass, handler.config, app, self.created) } else { None };
         let first_run = first_run.or_else(|| self.wait_for_same_file(handler.config, app));
 
-        // Another node may know more about the earlier runs, and so be able to decide.
+        // The safety rules have no desired set here, although the job has run before. Another node may know more about
+        // those runs, and so be able to decide.
         let is_undecided =
             app.decision_for(&handler.config.name).desired.is_none() && self.record().newest_run().is_some();
+        // This node also asks for a takeover if its first run has to wait, or if its own checks of the app have no
+        // result yet.
         let wants_takeover =
             handler.wants_takeover || is_undecided || first_run.is_some() || app.awaits_checks;
+        // A run is stuck if its process has survived KILL. The other nodes should not wait for it.
         let is_running = self.current.is_some() && !handler.run_is_stuck;
         self.state.update_availability(pass, is_running, wants_takeover);
         first_run
     }
 
-    /// The wait for a member whose configuration lacks the app. The rollout rule can only keep that member in DNS if
-    /// the record says whether it is published.
+    /// The wait for a running member whose configuration file should have the app, but lacks it. While a new file is
+    /// being rolled out, the safety rules keep such a member in DNS if it is published. They can only do that if this
+    /// node knows the published set, so without that knowledge the run waits.
     fn wait_for_same_file(&self, config: &Config, app: &AppDecision) -> Option<FirstRunWait> {
         let knows_published = self.is_record_trusted && self.record().published.is_some();
         if knows_published || self.manual.is_requested() || !config.place.is_one() {
@@ -58,8 +63,9 @@ impl Job {
         })
     }
 
-    /// The Overdue rule: if this node is next in line, it watches that `runner` starts the run that is due. `previous` is
-    /// the watch of the last pass.
+    /// If this node is next in line, it watches that `runner` starts the run that is due. If that takes too long, it
+    /// asks the runner for its tags, which may be out of date here (`peers/overdue.rs`). `previous` is the watch of the
+    /// last pass.
     pub(super) fn watch_runner(
         &mut self,
         pass: &mut Pass<'_>,
@@ -67,6 +73,7 @@ impl Job {
         runner: &str,
         previous: Option<Overdue>,
     ) {
+        // The runner is not late while some run of the handler is still under way.
         if handler.other_run.is_none() && self.is_next(handler.config, pass.world, runner) {
             let mut overdue = previous.unwrap_or(Overdue::new(pass.now, handler.config));
             overdue.update(pass, runner);
@@ -80,7 +87,8 @@ impl Job {
             == Some(world.node)
     }
 
-    /// Whether the job's next run would be on this node.
+    /// Whether the job's next run would be on this node, because it is the runner or the operator has run `picored
+    /// sync` here.
     pub fn runs_here(&self) -> bool {
         self.is_runner || self.manual.is_pending()
     }
@@ -90,6 +98,7 @@ impl Job {
         self.state.would_run(config, world, self.tag())
     }
 
+    /// This node's tag for the job.
     pub(in crate::delivery) fn tag(&self) -> Tag {
         self.replica.tag(self.state.availability)
     }

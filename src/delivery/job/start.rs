@@ -17,7 +17,7 @@ use crate::delivery::runs::run::{Run, RunInput};
 use crate::time::Instant;
 
 impl Job {
-    /// Starts the run: enters it into the record, reports it, and builds its input.
+    /// Starts the run: enters it into the record, reports it, and builds its input. `reason` becomes `PICORED_REASON`.
     pub(super) fn start(
         &mut self,
         pass: &mut Pass<'_>,
@@ -27,6 +27,7 @@ impl Job {
         reason: &'static str,
         purpose: Purpose,
     ) -> Run {
+        // `calls` is `None` in mode `sync`. `generation` is the run's number.
         let call = self.calls.as_mut().and_then(|calls| calls.next(&plan.change));
         let generation = self.record_start(pass.now, &plan, call.clone());
 
@@ -42,6 +43,8 @@ impl Job {
             generation,
             attempt,
             publish: &plan.desired,
+            // A node without a quorum that only withdraws its own addresses does not use the desired set, so no guard
+            // applies.
             guard: if plan.withdraws { "" } else { app.decision_for(&config.name).guard() },
             change: Some((self.record(), &plan.change)),
             about: call.map(|call| call.event(&self.app)),
@@ -49,6 +52,8 @@ impl Job {
         };
 
         let mut run = input.run();
+        // `picored-dns` divides the provider's rate limit by these two: whether the run is a change or a mere
+        // repetition, and which fraction of the jobs this node runs.
         if config.mode == Mode::Sync && config.place.is_one() {
             run.set("PICORED_PURPOSE", purpose.as_str().into());
             run.set("PICORED_SHARE", pass.out.pace.share(config));
@@ -59,11 +64,13 @@ impl Job {
     /// Enters the run into the record and the tag. Returns its number.
     fn record_start(&mut self, now: Instant, plan: &NextRun, call: Option<AddressCall>) -> u32 {
         let Replica { me, record, .. } = &mut self.replica;
+        // What this run changes, and the set that is published if it succeeds.
         let (change, set) = match &call {
             Some(call) => (call.change(), call.change().applied_to(record.addresses())),
             None => (plan.change.clone(), plan.desired.clone()),
         };
 
+        // Enter the start, and prepare the record that `exit.rs` will use after a success.
         let number = record.begin(me, &change);
         let mut on_success = record.clone();
         on_success.succeed(me, &change, set);
@@ -73,6 +80,8 @@ impl Job {
         let current = CurrentRun { desired: plan.desired.clone(), call, has_change, removes, on_success };
         self.current = Some(Box::new(current));
         self.state.availability = Availability::Running;
+        // Tell the rules that were waiting for a run: the watch on DNS, the debounce, the probes of failed members, and
+        // `picored sync`.
         self.dns_watch.handle_run(now);
         self.due_since = None;
         self.verify.reset();

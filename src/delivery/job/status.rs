@@ -15,6 +15,7 @@ use crate::safety::ranking::ROLLOUT_TIME;
 use crate::time::Instant;
 
 impl Job {
+    /// The job's line in `picored status`.
     pub(in crate::delivery) fn status<'a>(
         &'a self,
         config: &'a Config,
@@ -33,7 +34,7 @@ impl Job {
         self.state.last.as_ref().filter(|run| run.ok).map(|run| run.started)
     }
 
-    /// What the last run has printed, on whichever node.
+    /// What the last run has printed, on whichever node. `None` if the line is older than the last successful run.
     pub fn said(&self) -> Option<&Said> {
         self.said.as_ref().filter(|said| said.number >= self.record().generation)
     }
@@ -43,7 +44,8 @@ impl Job {
         self.said().filter(|said| !said.ok)
     }
 
-    /// Whether the last run has failed, and a takeover is unlikely to help: no node is available, or at least two are unavailable.
+    /// Whether the last run has failed, and a takeover by another node is unlikely to help. That is assumed if no node
+    /// is available to run the job, or if at least two have become unavailable.
     pub(in crate::delivery) fn is_stuck(&self, config: &Config, world: &World<'_>) -> bool {
         let peers = world.others().filter(|member| member.state.is_running() && config.place.is_one());
         let tags = peers.filter_map(|member| Tag::of(member, &self.state.key)).chain([self.tag()]);
@@ -52,7 +54,8 @@ impl Job {
         self.failure().is_some() && (available.is_empty() || unavailable.len() >= 2)
     }
 
-    /// Whether the alarm `handler-failing` applies.
+    /// Whether the alarm `handler-failing` applies. Either a fatal exit code has disabled the handler here, or it has
+    /// failed here once more after this node had let the others go first.
     pub(in crate::delivery) fn keeps_failing(&self) -> bool {
         let retry = &self.state.retry;
         retry.gave_up || (retry.failures > FAILURES_MAX && retry.is_failing())
@@ -60,6 +63,8 @@ impl Job {
 
     /// Whether the job's work is done, here or on another node. A site without anything to publish has no work.
     pub(in crate::delivery) fn is_done(&self) -> bool {
+        // `NothingToKeep` means that too few servers are up and no earlier addresses are known, so there is nothing to
+        // publish.
         let is_idle = match &self.state.waiting {
             Some(Waiting::Undecided(Some(Reason::NothingToKeep { .. }))) => self.state.retry.failures == 0,
             waiting => waiting.is_none(),

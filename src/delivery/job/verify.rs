@@ -15,15 +15,16 @@ use crate::safety::addresses::Address;
 use crate::safety::ranking::Instance;
 use crate::time::Instant;
 
-/// A round's failed probes count for this long after its last probe ended.
+/// A round in which a probe has failed is only acted on for this long after its last probe ended. After that a new
+/// round is needed.
 const FRESH: Duration = Duration::from_secs(10);
-/// An unfinished round repeats its request at this interval. Queued probes keep their place.
+/// An unfinished round repeats its request at this interval. That does not delay the probes that are already queued.
 const REQUEST_AGAIN_AFTER: Duration = Duration::from_secs(10);
 
 /// The round of probes that a run is waiting for.
 ///
-/// All probes of a round count until it ends. Otherwise it would never end when there are more failed members than can be
-/// probed within [`FRESH`].
+/// A probe does not expire while its round is unfinished. With many failed members, the probes take longer than
+/// [`FRESH`], so the first would expire before the last has ended, and the run would never start.
 #[derive(Default)]
 pub struct ProbeWait(Option<ProbeRound>);
 
@@ -36,6 +37,7 @@ struct ProbeRound {
 }
 
 impl ProbeWait {
+    /// Forgets the round, so that the next run requests new probes.
     pub fn reset(&mut self) {
         self.0 = None;
     }
@@ -51,17 +53,20 @@ impl ProbeWait {
         let now = pass.now;
         // Only servers that are in DNS, or are about to be, matter. If the published set is unknown, any may be.
         let is_affected = |it: &&Instance| published.is_none_or(|set| it.is_in(set)) || it.is_in(desired);
-        // Silent members are left out, because the deadtime rule has just probed them.
+        // The members of which only a probe can tell whether they serve. Silent ones are left out, because they were
+        // probed in order to find them silent.
         let failed = app.instances.iter().filter(|it| it.may_still_serve() && !it.is_silent());
         let failed = failed.filter(is_affected);
         let probes: Vec<&Verified> = failed
             .filter_map(|instance| app.verified.iter().find(|probe| probe.node == instance.node))
             .collect();
+        // Go on with the current round, or begin a new one.
         let current = self.0.filter(|round| !round.is_stale(now, &probes));
         let mut round = current.unwrap_or(ProbeRound { since: now, requested: now });
         if round.is_over(&probes) {
             return None;
         }
+        // Request the probes, at the start of a round and then at intervals.
         if current.is_none() || round.requested + REQUEST_AGAIN_AFTER <= now {
             round.requested = now;
             pass.out.actions.push_back(Action::Verify { app: app.name.clone(), since: round.since });
@@ -76,6 +81,8 @@ impl ProbeWait {
 impl ProbeRound {
     /// Whether the probe began, or was attempted, in this round.
     fn includes(&self, probe: &Verified) -> bool {
+        // `last` has the start and the end of the last probe. `unsendable_at` is the start of one that this machine
+        // could not send.
         probe.last.map(|(began, _)| began).max(probe.unsendable_at) >= Some(self.since)
     }
 

@@ -3,6 +3,9 @@
 //! 1. `blocked`: may this node make the run at all? For example, it may lack a quorum, or another node is the runner.
 //! 2. `delay`: does the run have to wait? For example, for the debounce, for a backoff, or for another node's run.
 //! 3. `passes_pace`: would the run start too soon after others of the same program, given the provider's rate limit?
+//!
+//! The *debounce* is a wait after a run has become due, so that changes close together need only one run. `manual` is
+//! pending after `picored sync`, until its run starts. A `picored1` handler makes one run, a *call*, for each address.
 
 use core::time::Duration;
 
@@ -27,14 +30,17 @@ impl Job {
         first_run: Option<FirstRunWait>,
         runner: Option<&str>,
     ) -> Option<Waiting> {
+        // The handler has exited with a fatal code.
         if self.state.retry.gave_up {
             return Some(Waiting::GaveUp);
         }
+        // A node that lacks a quorum may still withdraw its own addresses.
         if !plan.withdraws
             && let Err(reason) = &pass.world.may_act
         {
             return Some(Waiting::Safety(reason.clone()));
         }
+        // This node's own checks of the app have no result yet.
         if app.awaits_checks {
             return Some(Waiting::Safety(Reason::NoLocalResult { app: app.name.clone() }));
         }
@@ -62,6 +68,7 @@ impl Job {
         // A retry or the next `picored1` call continues the work of the last run.
         let continues = self.state.last.as_ref().is_some_and(|last| due_since <= last.started);
         let is_next_call = continues && self.calls.is_some();
+        // A call that has not failed yet does not wait for the backoff of those that have.
         let is_untried_call = self.calls.as_ref().is_some_and(|calls| calls.has_untried(&plan.change));
         let is_manual = self.manual.is_pending();
 
@@ -72,6 +79,7 @@ impl Job {
             if is_next_call { None } else { self.state.min_interval(config) },
             handler.other_run.clone(),
         ];
+        // After the timers come the wait for a peer's record, and that for the handler's own process (`busy`).
         let fetch = self.wait_for_records(handler);
         let waiting = Waiting::longest(pass.now, &timers).or(fetch).or(handler.busy.clone());
         if waiting.is_some() {
@@ -89,7 +97,8 @@ impl Job {
         Some(Waiting::Fetch { node: peer.clone() })
     }
 
-    /// Asks the Pace rule to admit the run now. If it refuses, the job notes the wait.
+    /// Whether the limits on the program's runs (`runs/pace.rs`) let this run start now. If not, the job notes the
+    /// wait.
     pub(super) fn passes_pace(&mut self, pass: &mut Pass<'_>, config: &Config, purpose: Purpose) -> bool {
         let Err(until) = pass.out.pace.admit(pass.now, config, purpose) else { return true };
         pass.wake_at(until);
@@ -99,8 +108,10 @@ impl Job {
         false
     }
 
-    /// What the run is for. The Pace rule lets changes start sooner than runs that only repeat the set.
+    /// What the run is for. A `Change` may start sooner than a run that only repeats the set. Such a repetition is a
+    /// `Repair` while a server is missing or out, and otherwise a `Resync`.
     pub(super) fn purpose(&self, plan: &NextRun) -> Purpose {
+        // The record is not `certain` after a failed or overlapping run.
         if !plan.change.is_empty() || !self.record().certain || self.manual.is_pending() {
             Purpose::Change
         } else if self.resync.is_repair() {
@@ -118,8 +129,8 @@ fn debounce_for(config: &Config, app: &AppDecision, plan: &NextRun) -> Duration 
     if removes_broken { config.removal_debounce } else { config.debounce }
 }
 
-/// Whether the instance's own checks fail, or it is silent. It takes time to reach either verdict, so a shorter
-/// debounce is enough.
+/// Whether the instance's own checks fail, or it is silent. Either state is only reached after repeated failures, so
+/// the removal needs less of a debounce. An instance that an operator has forced down does not count.
 fn is_broken(instance: &Instance) -> bool {
     (instance.member.is_running() && instance.app == AppState::Down && !instance.forced)
         || instance.is_silent()

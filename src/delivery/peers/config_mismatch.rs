@@ -7,11 +7,14 @@ use crate::delivery::runs::context::Pass;
 use crate::delivery::runs::output::ReportKind;
 use crate::time::Instant;
 
-/// A difference is normal for a run's timeout plus this long.
+/// The runner needs time to publish a change. So a difference is only reported after the handler's timeout plus this
+/// long.
 const TOLERATED: Duration = Duration::from_secs(60);
 
+/// One job's watch on the runner's set.
 #[derive(Default)]
 pub struct ConfigMismatch {
+    /// Since when the runner's set has differed.
     since: Option<Instant>,
     reported: bool,
 }
@@ -26,6 +29,8 @@ impl ConfigMismatch {
         app: &str,
         differing_runner: Option<&str>,
     ) {
+        // This node's own set only means something if the cluster has a single runner, and the safety rules let this
+        // node act.
         let can_judge = config.place == Place::One && pass.world.may_act.is_ok();
         let with = match differing_runner {
             Some(runner) if can_judge && runner != pass.world.node => runner,
@@ -42,6 +47,7 @@ impl ConfigMismatch {
         }
     }
 
+    /// Since when the sets have differed, if that has been reported.
     pub fn reported_since(&self) -> Option<Instant> {
         if self.reported { self.since } else { None }
     }

@@ -46,26 +46,30 @@ objects! {
     }
 }
 
+/// The state of this node's requests for records.
 #[derive(Default)]
 pub struct Fetcher {
     /// A request is open.
     is_asking: bool,
-    /// Peers that are asked once when they appear, because tags do not show the runs of nodes that are gone.
+    /// The peers that are asked once when they appear, even if no run is missing. A peer's record may have runs of
+    /// nodes that are gone, which no tag shows any more.
     peers: Vec<(Rc<str>, FetchState)>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum FetchState {
+    /// The first request has not been made, or has not ended.
     New,
     Answered,
-    /// The request has failed. This has nothing to do with a silent member.
-    Silent {
+    /// The last request has failed, and is repeated at `retry_at`.
+    Failed {
         retry_at: Instant,
     },
 }
 
 impl Fetcher {
-    /// Asks the next peer, if there is a reason. `keys` are those of the tags of this node's shared records.
+    /// Asks the next peer, if there is a reason. `keys` name the tags of this node's shared handlers, such as
+    /// `dns.web`. `missing` has each missing run with the node that made it.
     pub fn update<'a>(
         &mut self,
         pass: &mut Pass<'_>,
@@ -99,10 +103,10 @@ impl Fetcher {
         }
     }
 
-    /// A peer that was never asked, or else a silent one that is due for another request.
+    /// A peer that was never asked, or else one whose failed request is due to be repeated.
     fn next_peer(&self, pass: &mut Pass<'_>) -> Option<Rc<str>> {
-        let silent = self.peers.iter().find(|(_, state)| state.is_retry_due(pass)).map(|(node, _)| node);
-        self.unasked_peer().or(silent).cloned()
+        let failed = self.peers.iter().find(|(_, state)| state.is_retry_due(pass)).map(|(node, _)| node);
+        self.unasked_peer().or(failed).cloned()
     }
 
     /// A peer whose first request has not ended. No shared job runs until there is none.
@@ -110,13 +114,14 @@ impl Fetcher {
         self.peers.iter().find(|(_, peer)| *peer == FetchState::New).map(|(node, _)| node)
     }
 
+    /// Notes that the request to `node` has ended.
     pub fn handle_answer(&mut self, now: Instant, node: &str, answered: bool) {
         self.is_asking = false;
         if let Some((_, peer)) = self.peers.iter_mut().find(|(known, _)| **known == *node) {
             *peer = if answered {
                 FetchState::Answered
             } else {
-                FetchState::Silent { retry_at: now + RETRY_PEER_AFTER }
+                FetchState::Failed { retry_at: now + RETRY_PEER_AFTER }
             };
         }
     }
@@ -129,7 +134,7 @@ impl Fetcher {
 
 impl FetchState {
     fn is_retry_due(self, pass: &mut Pass<'_>) -> bool {
-        matches!(self, Self::Silent { retry_at } if pass.has_reached(retry_at))
+        matches!(self, Self::Failed { retry_at } if pass.has_reached(retry_at))
     }
 }
 

@@ -26,10 +26,12 @@ struct PeerRun {
     key: Box<str>,
     /// The run's number in that tag. Each new run has a greater one.
     number: u32,
+    /// When this node stops waiting for the run.
     until: Instant,
 }
 
 impl PeerRuns {
+    /// Drops the runs that have ended, and adds those that the peers' tags newly announce.
     pub fn read_tags(&mut self, pass: &mut Pass<'_>, config: &Config) {
         self.0.retain(|run| {
             let expired = pass.has_reached(run.until);
@@ -43,9 +45,12 @@ impl PeerRuns {
                 _ => !expired,
             }
         });
+        // Add the new runs. `patience` is the handler's timeout plus the time to kill its process.
         let until = pass.now + config.patience();
         let is_ours = |key: &str| *tag::split_key(key).0 == *config.name;
         for member in pass.world.others() {
+            // `starting` matches by prefix, so it also finds the tags of `dns2` for the handler `dns`. `is_ours` drops
+            // those.
             let tags = member.tags().starting(Name::Handler(&config.name));
             for (key, value) in tags.filter(|(key, _)| is_ours(key)) {
                 if let Some(Tag { state: Availability::Running, number, .. }) = Tag::parse(value)
@@ -60,10 +65,12 @@ impl PeerRuns {
         self.0.shrink_to_fit();
     }
 
+    /// One wait for each run, in the form that `Waiting::longest` takes. Waits that have expired are included.
     pub fn waits(&self) -> Vec<Option<Waiting>> {
         self.0.iter().map(|run| Some(Waiting::PeerRun { node: run.node.clone(), until: run.until })).collect()
     }
 
+    /// Whether this node still waits for a run of `node` under the tag `key`.
     pub fn is_running(&self, now: Instant, node: &str, key: &str) -> bool {
         self.find(node, key).is_some_and(|run| now < run.until)
     }

@@ -10,6 +10,7 @@ pub struct Change {
 }
 
 impl Change {
+    /// The change that turns the set `before` into `after`.
     pub fn between(before: &[Address], after: &[Address]) -> Self {
         Self { add: difference(after, before), remove: difference(before, after) }
     }
@@ -18,10 +19,12 @@ impl Change {
         self.add.is_empty() && self.remove.is_empty()
     }
 
+    /// The set that results from making this change to `set`.
     pub fn applied_to(&self, set: &[Address]) -> Addresses {
         union(&self.add, &difference(set, &self.remove)).into()
     }
 
+    /// All addresses that the change adds or removes.
     pub fn addresses(&self) -> Vec<Address> {
         union(&self.add, &self.remove)
     }

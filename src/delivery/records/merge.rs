@@ -19,6 +19,7 @@ impl Record {
         } else {
             self.combine(other)
         };
+        // A record drops its oldest runs when it is full. All runs with a number below `known_below` count as known.
         merged.known_below = self.known_below.max(other.known_below);
         for (node, run) in self.runs.iter().chain(other.runs.iter()) {
             merged.add_run(node, *run);
@@ -28,15 +29,19 @@ impl Record {
 
     /// Whether this record is newer than `other`, and can replace it without losing anything.
     fn supersedes(&self, other: &Self) -> bool {
-        // Of two records with the same runs, a certain one wins over one that is not.
+        // This record must know a run that `other` lacks. If both know the same runs, a `certain` record, which is sure
+        // of what DNS has, wins over one that is not.
         let knows_more = !other.knows_all(self) || (self.certain && !other.certain);
+        // `published` is `None` if the set is unknown.
         let loses_the_set = self.published.is_none() && other.published.is_some();
         self.knows_all(other) && knows_more && !loses_the_set
     }
 
     /// Merges two records of which neither is newer. Every address on which they disagree becomes doubtful.
     fn combine(&self, other: &Self) -> Self {
-        // The sets only break ties, so that all nodes get the same order.
+        // One record still has to supply the published set. Prefer one that knows its set, and then the one whose last
+        // successful run has the higher number (`generation`). The addresses only break a tie, so that all nodes choose
+        // the same record.
         let mut both = [self, other];
         both.sort_by_key(|record| {
             (record.published.is_some(), record.generation, &record.published, &record.doubtful)

@@ -24,7 +24,8 @@ objects! {
     pub struct Record {
         /// The last run of each node. Like a version vector, it shows which of two records is newer.
         pub runs: SortedMap<Rc<str>, RunEntry>,
-        /// Runs with smaller numbers count as known, so they need no entry.
+        /// All runs with a smaller number count as known. The entries of the oldest runs are dropped when `runs` is
+        /// full, and this number then rises.
         pub known_below: u32,
         /// The set that the last successful run published. `None`: unknown.
         pub published: Option<Addresses>,
@@ -36,9 +37,11 @@ objects! {
         pub certain: bool,
     }
 
-    /// A run as its node's tag shows it. A successful run sorts after its own start.
+    /// A run as its node's tag shows it. Entries are ordered by number and then by hash, so a run that has succeeded is
+    /// greater than the same run while it was under way.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
     pub struct RunEntry requires number {
+        /// The run's number. Runs are numbered across the cluster, from 1.
         pub number: u32,
         /// The hash of the set that the run published, or of its last event. `None` if the run has not ended, or has failed.
         pub hash: Option<u32>,
@@ -47,9 +50,13 @@ objects! {
     /// The last line that a job's run has printed. It is sent to the peers together with the record.
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Said {
+        /// The run's number.
         pub number: u32,
+        /// The node that made the run.
         pub node: Box<str>,
+        /// Whether the run has succeeded.
         pub ok: bool,
+        /// The line.
         pub text: Box<str>,
         /// The last line of the last successful run that had something to change.
         pub changed: Box<str>,
@@ -111,11 +118,13 @@ impl Record {
         self.certain = false;
     }
 
+    /// Enters a run of `node`, unless a later one is known.
     pub fn add_run(&mut self, node: &Rc<str>, run: RunEntry) {
         self.runs.insert(node.clone(), run.max(self.run_of(node)));
         self.drop_old_runs();
     }
 
+    /// Keeps `runs` within its limit. The dropped runs still count as known, through `known_below`.
     fn drop_old_runs(&mut self) {
         while self.runs.len() > RECORD_RUNS_MAX {
             let oldest = self.runs.values().map(|run| run.number).min().unwrap_or(0);
@@ -129,6 +138,7 @@ impl Record {
         self.published.as_deref().unwrap_or_default()
     }
 
+    /// Whether an address of `node` is published or doubtful.
     pub fn has_address_of(&self, node: &str) -> bool {
         has_node(self.addresses(), node) || has_node(&self.doubtful, node)
     }
@@ -147,6 +157,7 @@ impl Record {
         self.newest_run().and_then(|(_, run)| run.hash).is_some_and(|published| published != hash(desired))
     }
 
+    /// The highest run number so far.
     pub fn greatest_number(&self) -> u32 {
         self.newest_run().map_or(self.known_below, |(_, run)| run.number)
     }
@@ -155,6 +166,7 @@ impl Record {
         run.number < self.known_below || run <= self.run_of(node)
     }
 
+    /// Whether this record knows every run that `other` lists.
     pub fn knows_all(&self, other: &Self) -> bool {
         other.runs.iter().all(|(node, run)| self.knows(node, *run))
     }
@@ -183,6 +195,7 @@ fn is_valid_set(set: &[Address]) -> bool {
         && set.iter().all(|address| address.node.len() <= NAME_MAX)
 }
 
+/// The hash of a set, as a tag shows it.
 pub fn hash(set: &[Address]) -> u32 {
     set_hash(set.iter().map(|address| address.addr))
 }

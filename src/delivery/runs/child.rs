@@ -19,6 +19,7 @@ const GRACE: Duration = Duration::from_secs(5);
 /// The child process of one run or dry run.
 pub struct HandlerProcess {
     pub id: RunId,
+    /// The app that the run is for, if any.
     pub app: Option<Box<str>>,
     pub started: Instant,
     stage: TimeoutStage,
@@ -26,6 +27,7 @@ pub struct HandlerProcess {
     secrets: Secrets,
 }
 
+/// How far the process is on its way from the timeout to being killed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TimeoutStage {
     /// The process is within its timeout.
@@ -40,6 +42,7 @@ enum TimeoutStage {
 }
 
 impl HandlerProcess {
+    /// Asks the driver to start `run`, and schedules a pass for its timeout.
     pub fn start(now: Instant, out: &mut Outbox, config: &Config, app: Option<Box<str>>, run: Run) -> Self {
         let id = out.next_id;
         let term_at = now + config.timeout;
@@ -49,6 +52,7 @@ impl HandlerProcess {
         Self { id, app, started: now, stage: TimeoutStage::Running { term_at }, secrets: Secrets::of(config) }
     }
 
+    /// Goes on to the next stage if its time has come.
     pub fn enforce_timeout(&mut self, pass: &mut Pass<'_>, config: &Config) {
         let next = pass.now + GRACE;
         let app = self.app.as_deref();
@@ -79,6 +83,7 @@ impl HandlerProcess {
         self.stage == TimeoutStage::Stuck
     }
 
+    /// Judges how the process has ended. Also returns the description of the run for `status`.
     pub fn handle_exit(&self, now: Instant, exit: &Exit, output: &[u8]) -> (RunResult, LastRun) {
         let result = RunResult::of(exit, self.has_timed_out());
         let is_unprintable = |c: char| c.is_control() && c != '\n' && c != '\t';
@@ -94,6 +99,8 @@ impl HandlerProcess {
     /// The end of the output, without secrets.
     pub fn masked(&self, output: &[u8]) -> String {
         let masked = self.secrets.mask(output);
+        // Besides the known secrets, hide the passwords in URLs, and the value in `NAME=VALUE` if the name suggests a
+        // secret.
         passwords::hidden(&String::from_utf8_lossy(&masked[masked.len().saturating_sub(OUTPUT_MAX)..]))
     }
 }

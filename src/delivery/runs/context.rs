@@ -27,6 +27,7 @@ pub struct Outbox {
     /// When the next pass is needed. Each pass computes it anew.
     pub deadline: Option<Instant>,
     pub rng: Rng,
+    /// The ID of the next child process.
     pub next_id: RunId,
     /// Limits how many runs are under way, and how often they start.
     pub pace: Pace,
@@ -35,17 +36,19 @@ pub struct Outbox {
 /// What a job or a queue needs to know about its handler.
 pub struct HandlerContext<'a> {
     pub config: &'a Config,
-    /// The tags should ask other nodes to take over.
+    /// Set if this node's tags should ask other nodes to take the handler over.
     pub wants_takeover: bool,
     /// The current run has survived KILL.
     pub run_is_stuck: bool,
     /// Why no run may start here: one is under way, or picored is shutting down.
     pub busy: Option<Waiting>,
-    /// The Patience rule: a run of another node, or of the previous process, may still be going on.
+    /// The wait for a run that may still be going on: one on another node, or one that this node started before its
+    /// restart.
     pub other_run: Option<Waiting>,
-    /// A peer that has not been asked for its records yet.
+    /// A peer that has not been asked yet what it has published or sent. No shared run starts before it has been asked.
     pub unasked_peer: Option<&'a Rc<str>>,
-    /// The safety rules have delayed an alert for too long.
+    /// Set for a handler with `"quorum": "off"` that the safety rules have blocked for so long that it should run all
+    /// the same.
     pub alert_waited_too_long: bool,
 }
 
@@ -63,6 +66,7 @@ impl Pass<'_> {
 }
 
 impl Outbox {
+    /// Queues a line for picored's log.
     pub fn report(&mut self, config: &Config, app: Option<&str>, what: ReportKind) {
         let report = Report { handler: config.name.clone(), app: app.map(Into::into), what };
         self.actions.push_back(Action::Report(report));

@@ -19,7 +19,9 @@ impl RunState {
         self.last_failure = self.last.as_deref().map(LastRun::last_line).unwrap_or_default().into();
         let was_paused = self.retry.is_paused(now);
         self.retry.failed(now, result, &mut out.rng);
-        // A chat may ban a sender that does not wait. A DNS handler keeps track of its provider's limits itself.
+        // Even a run that counts as failed may have asked for a wait. An `event` handler gets that wait, because a chat
+        // service may ban a sender that retries too soon. A DNS handler does not need it, because it keeps track of its
+        // provider's limits itself.
         if config.mode == Mode::Event
             && let Some(wait) = self.asked_wait()
         {
@@ -28,6 +30,7 @@ impl RunState {
 
         self.report_end(now, config, out);
         let app = self.app.as_deref();
+        // A fatal exit code disables the handler here until a reload, so that pause has no end.
         if self.retry.gave_up {
             out.report(config, app, ReportKind::Paused { until: None });
         } else if config.place.is_one() && !was_paused && self.retry.is_paused(now) {
@@ -36,7 +39,8 @@ impl RunState {
     }
 
     /// Postpones a failed run that has asked to be repeated later, so that it does not count as a failure. Returns
-    /// false if it has not asked, or if the wait is too long.
+    /// false if it has not asked, or if the wait is too long. `removes` says that the run removes an address, which may
+    /// not be postponed for as long.
     pub fn postpone(&mut self, now: Instant, config: &Config, removes: bool, out: &mut Outbox) -> bool {
         let (Some(last), Some(wait)) = (self.last.as_deref(), self.asked_wait()) else { return false };
 
@@ -57,6 +61,7 @@ impl RunState {
         retry_after(last.exit.as_ref()?, &last.output)
     }
 
+    /// Logs the success or the failure of the last run.
     pub fn report_end(&self, now: Instant, config: &Config, out: &mut Outbox) {
         let Some(last @ LastRun { exit: Some(exit), output, .. }) = self.last.as_deref() else { return };
         let report = if last.ok {

@@ -1,4 +1,7 @@
 //! The output of `delivery`: actions for the agent, reports for the log, and the status of handlers.
+//!
+//! A *record* is a node's note of what a handler has published or sent. A *queue* is the counterpart of a job in an
+//! `event` or `serf` handler. The `handle_*` methods that are named below are those of `Delivery`.
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
@@ -12,8 +15,10 @@ use crate::delivery::records::record::Said;
 use crate::encoding::names::names;
 use crate::time::Instant;
 
+/// Identifies a child process, from its start to its exit.
 pub type RunId = u32;
 
+/// What the agent is asked to do.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
     /// Start the program, and call `handle_exit` when it has ended.
@@ -26,9 +31,11 @@ pub enum Action {
     FetchRecords { node: Rc<str> },
     /// Ask the member for its current tags.
     FetchTags { node: Rc<str> },
-    /// Repeat the app's checks that get wrong answers. Start a push/pull, and call `handle_sync` if it succeeds.
+    /// Confirm that this server should refuse its visitors. Repeat those checks of the app that get wrong answers. Also
+    /// exchange the member list with `peer` (a push/pull), and call `handle_sync` if that succeeds.
     Confirm { app: Box<str>, peer: SocketAddr },
-    /// Have the name servers asked, and call `handle_audit` with what they say.
+    /// Start a child that asks the name servers for the handlers' DNS names, and call `handle_audit` with its output.
+    /// `questions` is its input, in lines of JSON.
     Audit { questions: String },
     /// Write the report to the log.
     Report(Report),
@@ -40,6 +47,7 @@ pub enum Signal {
     Kill,
 }
 
+/// Something about a handler that goes into the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     pub handler: Box<str>,
@@ -65,9 +73,9 @@ pub enum ReportKind {
     TimedOut { after: Duration },
     /// This node leaves the handler to others until then; `None` means until a reload.
     Paused { until: Option<Instant> },
-    /// The handler gave up here, or has failed on all nodes.
+    /// The handler has exited with a fatal code here, or has failed on all nodes.
     Failing,
-    /// The dry runs of `retest` fail with this message. `None` means that they pass again.
+    /// The periodic dry runs (the setting `retest`) fail with this message. `None` means that they pass again.
     Retested { failure: Option<Box<str>> },
     /// Events were dropped because the queue was full or they were too old.
     Dropped { count: usize },
@@ -89,16 +97,18 @@ pub struct HandlerStatus<'a> {
     pub runner: Option<Box<str>>,
     pub phase: Phase,
     pub waiting: Option<&'a Waiting>,
+    /// The current or last run on this node.
     pub last: Option<&'a LastRun>,
     /// The last line of a job's last run, on whichever node.
     pub said: Option<&'a Said>,
     pub failures_in_a_row: u32,
-    /// See [`ReportKind::Differs`].
+    /// Since when the runner has kept publishing another set than this node would.
     pub config_mismatch_since: Option<Instant>,
     /// The handler has exited with a fatal code, and does not run here until a reload.
     pub gave_up: bool,
     /// The handler has failed three times in a row, and its work is still undone.
     pub is_failing: bool,
+    /// The state of the door, for a `fence` handler.
     pub door: Option<Door>,
 }
 
@@ -114,11 +124,14 @@ names! {
     /// What a job or a queue is doing.
     pub enum Phase {
         Idle = "idle",
+        /// A run is due, and waits a moment for further changes or events.
         Debouncing = "debouncing",
+        /// A run is due, and waits for something else, such as another node's run.
         Waiting = "waiting",
         Running = "running",
         /// Its run has survived KILL.
         Stuck = "stuck",
+        /// A run waits before it is repeated.
         Backoff = "backoff",
         /// It has failed here, and leaves the work to other nodes.
         StandsBack = "stands back",
@@ -137,6 +150,7 @@ impl Phase {
     }
 }
 
+/// The current or last run on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LastRun {
     pub started: Instant,
@@ -145,6 +159,7 @@ pub struct LastRun {
     pub exit: Option<Exit>,
     /// It exited with 0 before its timeout.
     pub ok: bool,
+    /// The end of the run's output, with the secrets masked.
     pub output: Box<str>,
 }
 
@@ -163,6 +178,7 @@ impl HandlerStatus<'_> {
     /// nodes' runs.
     pub fn words(&self) -> Option<String> {
         let own = self.last.filter(|last| last.ended.is_some());
+        // `own` is the last finished run on this node, and `said` the last line of the newest run on any node.
         match (own, self.said) {
             (Some(own), said) if said.is_none() || self.failures_in_a_row > 0 => Some(own.last_line()),
             (_, Some(said)) if !said.ok => Some(format!("failed on {}: {}", said.node, said.text)),

@@ -1,9 +1,10 @@
-//! The Pace rule: many handlers share one machine's memory, and those with the same program share a provider.
+//! The Pace rule limits how many runs start. All handlers share one machine's memory, and handlers with the same
+//! program share one DNS provider.
 //!
 //! So two limits apply to the handlers that publish addresses. The first is on how many runs are under way at once. The
 //! second is on how often shared `sync` handlers start, and keeps them within the provider's rate limit: a few runs may
-//! start together (a *burst*), and further ones follow `spacing` apart. *Routine* runs, which are resyncs and dry runs,
-//! change nothing and are spaced more widely.
+//! start together (a *burst*), and further ones follow `spacing` apart. *Routine* runs change nothing and are spaced
+//! more widely. They are the *resyncs*, which repeat the published set, and the periodic dry runs (*retests*).
 
 use core::time::Duration;
 
@@ -22,7 +23,8 @@ names! {
     /// Why a handler runs. Routine runs have their own allowances, so that they do not use up the one for changes.
     pub enum Purpose {
         Change = "change",
-        /// A resync while a server is missing or out. It starts when no change needs to.
+        /// A resync while a server is missing or out. It shares the allowance of the changes, but leaves half of it to
+        /// them.
         Repair = "repair",
         Resync = "resync",
         Retest = "retest",
@@ -33,6 +35,7 @@ names! {
 #[derive(Default)]
 pub struct Pace(Vec<ProgramPace>);
 
+/// The state for one program, with a bucket for each allowance.
 #[derive(Default)]
 struct ProgramPace {
     path: Box<str>,
@@ -42,7 +45,8 @@ struct ProgramPace {
     load: ProgramLoad,
 }
 
-/// A leaky bucket. It counts runs and not time, because this node's rate changes when it takes jobs over.
+/// A leaky bucket: each run adds one unit, the level sinks steadily, and no run starts while the bucket is full. The
+/// level is kept in runs and not as a time, because the rate of leaking changes when this node takes over jobs.
 #[derive(Default)]
 struct Bucket {
     /// How full the bucket is, in thousandths of a run.
@@ -70,7 +74,9 @@ impl Bucket {
 /// What a program's handlers do in this pass.
 #[derive(Clone, Copy, Default)]
 pub struct ProgramLoad {
+    /// The number of runs and dry runs that are under way.
     pub running: usize,
+    /// The number of jobs, whichever node runs them.
     pub jobs: usize,
     /// The jobs that this node would run now.
     pub own_jobs: usize,
@@ -89,21 +95,25 @@ impl Pace {
         self.0.retain(|program| program.load.jobs + program.load.running > 0);
     }
 
-    /// Counts a run that may start now. The error says until when it must wait; `None` means until another has ended.
+    /// Asks whether a run may start now, and counts it if so. The error says until when it must wait. `None` means
+    /// until another run has ended.
     pub fn admit(&mut self, now: Instant, config: &Config, purpose: Purpose) -> Result<(), Option<Instant>> {
         if !config.mode.publishes() {
             return Ok(());
         }
+        // The runs of all programs. Each program counts only up to a limit, so that one whose runs hang cannot block
+        // the others.
         let running: usize =
             self.0.iter().map(|program| program.load.running.min(RUNS_PER_PROGRAM_MAX)).sum();
         let ProgramPace { changes, resyncs, retests, load, .. } = self.program(config);
-        // Any run but a change sees the running ones counted twice. So it only starts while less than half of the limit is
-        // used, and the rest stays free for changes.
+        // A change may start while fewer runs than the limit are under way. Any other run may only start below half of
+        // the limit, so that the rest stays free for changes.
         let weight = if purpose == Purpose::Change { 1 } else { 2 };
         if running * weight >= RUNS_MAX || load.running * weight >= config.parallel.into() {
             return Err(None);
         }
-        // A node that runs a third of the jobs gets a third of the rate.
+        // `spacing` is meant for the whole cluster. A node that runs a third of the jobs gets a third of the rate, and
+        // so three times the spacing.
         let spacing = config.spacing * load.jobs as u32 / load.own_jobs.max(1) as u32;
 
         // Repairs use the bucket of the changes, but may only fill half of it.
@@ -122,12 +132,13 @@ impl Pace {
         Ok(())
     }
 
-    /// The value of `PICORED_SHARE`: this node's jobs among those of the handler's program.
+    /// The value of `PICORED_SHARE`, such as `2/6`: of the six jobs that use the handler's program, this node runs two.
     pub fn share(&mut self, config: &Config) -> Box<str> {
         let ProgramLoad { jobs, own_jobs, .. } = self.program(config).load;
         format!("{}/{}", own_jobs.max(1), jobs.max(1)).into()
     }
 
+    /// The state of the handler's program. It is created on first use.
     fn program(&mut self, config: &Config) -> &mut ProgramPace {
         let path = config.run.first().map_or("", |path| path);
         let at = self.0.iter().position(|program| *program.path == *path).unwrap_or(self.0.len());
@@ -138,7 +149,8 @@ impl Pace {
     }
 }
 
-/// The time between runs that change nothing, if each job wants one `every` so often.
+/// The time between routine runs. `every` is the interval at which each job wants one. The result is short enough for
+/// [`ROUTINE_BURST`] jobs to keep that interval.
 fn routine_spacing(spacing: Duration, every: Duration) -> Duration {
     (spacing * ROUTINE_FACTOR).min(every / ROUTINE_BURST)
 }

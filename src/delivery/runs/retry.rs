@@ -12,13 +12,14 @@ use crate::delivery::inputs::config::Place;
 use crate::rng::Rng;
 use crate::time::Instant;
 
-/// The backoff doubles with each failure.
+/// The backoff after the first failure. It doubles with each further one, up to [`BACKOFF_MAX`].
 const BACKOFF_FIRST: Duration = Duration::from_secs(5);
 const BACKOFF_MAX: Duration = Duration::from_secs(300);
 /// Keeps nodes from retrying in step.
 const BACKOFF_JITTER_PERCENT: u32 = 20;
 /// After this many failures in a row, other nodes go first for [`PAUSE`].
 pub const FAILURES_MAX: u32 = 3;
+/// For how long a node that keeps failing lets the others go first.
 const PAUSE: Duration = Duration::from_secs(600);
 /// The prefix of the line with which a run asks to be repeated later. A number of seconds follows, and the run must
 /// exit with 75.
@@ -29,6 +30,7 @@ const POSTPONED_MAX: Duration = Duration::from_secs(600);
 /// to wait.
 const REMOVAL_POSTPONED_MAX: Duration = Duration::from_secs(90);
 
+/// How a run has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunResult {
     Success,
@@ -50,17 +52,20 @@ impl RunResult {
     }
 }
 
-/// The wait that a run has asked for.
+/// The wait that a run has asked for, by printing [`RETRY_AFTER`] and exiting with 75 (EX_TEMPFAIL).
 pub fn retry_after(exit: &Exit, output: &str) -> Option<Duration> {
     let secs: u32 = output.lines().find_map(|line| line.strip_prefix(RETRY_AFTER))?.parse().ok()?;
     if *exit == Exit::Code(75) { Some(Duration::from_secs(secs.max(1).into())) } else { None }
 }
 
+/// The failures of one job, or of one handler of another mode, on this node.
 #[derive(Clone, Debug, Default)]
 pub struct RetryState {
     /// How many runs in a row have failed.
     pub failures: u32,
+    /// When the backoff or the postponement ends.
     pub retry_at: Option<Instant>,
+    /// Until when other nodes go first.
     pub paused_until: Option<Instant>,
     postponed: Option<Postponement>,
     /// The work that failed last has been done since, by another node.
@@ -69,10 +74,12 @@ pub struct RetryState {
     pub gave_up: bool,
 }
 
-/// Runs have asked to be repeated later.
+/// A series of runs that have asked to be repeated later.
 #[derive(Clone, Copy, Debug)]
 struct Postponement {
+    /// When the first of them asked.
     since: Instant,
+    /// The first of them would have removed an address.
     removes: bool,
 }
 
@@ -81,6 +88,7 @@ impl RetryState {
         *self = Self::default();
     }
 
+    /// Counts a failure, and plans the next attempt unless the failure is fatal.
     pub fn failed(&mut self, now: Instant, result: RunResult, rng: &mut Rng) {
         self.failures = self.failures.saturating_add(1);
         self.is_overtaken = false;
@@ -97,7 +105,8 @@ impl RetryState {
         }
     }
 
-    /// Plans the next attempt after `wait`. Returns false if that is too late. The run then counts as failed.
+    /// Plans the next attempt after `wait`. Returns false if the runs would then have been postponed for too long in
+    /// total. The run then counts as failed.
     pub fn postpone(&mut self, now: Instant, wait: Duration, removes: bool) -> bool {
         let since = self.postponed.get_or_insert(Postponement { since: now, removes }).since;
         let is_granted = now + wait <= since + if removes { REMOVAL_POSTPONED_MAX } else { POSTPONED_MAX };
@@ -121,9 +130,11 @@ impl RetryState {
         }
     }
 
-    /// Notes that there is nothing left to retry. If another node did the work, this node still waits out its pause.
+    /// Notes that there is nothing left to retry, and forgets the failures. For a shared handler, they are only
+    /// forgotten once the pause or backoff is over, so that the node that has done the work stays the runner.
     pub fn nothing_due(&mut self, now: Instant, place: Place) {
         self.is_overtaken = true;
+        // `None` compares as less than any time, so this is true if there is no wait.
         let has_waited = self.paused_until.or(self.retry_at) <= Some(now);
         if !self.gave_up && (has_waited || !place.is_one()) {
             self.succeeded();

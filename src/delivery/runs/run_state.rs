@@ -17,6 +17,7 @@ use crate::delivery::inputs::world::World;
 use crate::membership::{Member, State};
 use crate::time::Instant;
 
+/// The state of one job's runs, or of the runs of a handler without jobs.
 #[derive(Default)]
 pub struct RunState {
     /// What follows `h.` in the name of the tag: `HANDLER.APP` for a job, and otherwise `HANDLER`.
@@ -25,11 +26,13 @@ pub struct RunState {
     pub app: Option<Box<str>>,
     pub availability: Availability,
     pub retry: RetryState,
+    /// The current or last run on this node.
     pub last: Option<Box<LastRun>>,
     /// The last line of the last run that failed. It stays during the next attempt.
     pub last_failure: Box<str>,
+    /// Why the next run does not start, if one is due.
     pub waiting: Option<Waiting>,
-    /// A run that the previous process started may go on until then.
+    /// Until when an orphan may still be running.
     pub orphan_until: Option<Instant>,
     /// When the last run or the orphan started, in seconds since 1970.
     started_unix: u64,
@@ -40,7 +43,8 @@ impl RunState {
         Self { key: tag::key(&config.name, app).into(), app: app.map(Into::into), ..Self::default() }
     }
 
-    /// Sets the state that the tag shows. `wants_takeover` asks other nodes to take over.
+    /// Sets the state that the tag shows. `running` says that a run is under way, and `wants_takeover` asks other nodes
+    /// to take over.
     pub fn update_availability(&mut self, pass: &mut Pass<'_>, running: bool, wants_takeover: bool) {
         if let Some(until) = &self.orphan_until
             && pass.has_reached(*until)
@@ -58,12 +62,12 @@ impl RunState {
         };
     }
 
-    /// Elects the runner from the running members' tags and this node's `own`.
+    /// Elects the runner from the running members' tags and from `own`, which is this node's tag.
     pub fn runner<'a>(&self, config: &Config, world: &World<'a>, own: Tag) -> Option<&'a str> {
         self.runner_without(config, world, own, &|_| false)
     }
 
-    /// Elects the runner as if some members had failed.
+    /// Elects the runner as if the members for which `is_out` is true had failed.
     pub fn runner_without<'a>(
         &self,
         config: &Config,
@@ -82,7 +86,7 @@ impl RunState {
         config.place == Place::All || (config.place.is_one() && runner == Some(world.node))
     }
 
-    /// The reason for leaving a run to `runner`.
+    /// Why this node leaves a run to `runner`: it is pausing after its own failures, or it just is not the runner.
     pub fn left_to(&self, now: Instant, runner: Option<&str>) -> Waiting {
         if self.retry.is_paused(now) { Waiting::Paused } else { Waiting::Runner(runner.map(Into::into)) }
     }
@@ -92,6 +96,7 @@ impl RunState {
         self.orphan_until.map(|until| Waiting::Orphan { until })
     }
 
+    /// The wait before a failed or postponed run is repeated.
     pub fn backoff(&self) -> Option<Waiting> {
         let until = self.retry.retry_at?;
         Some(match self.last.as_deref() {
@@ -103,6 +108,7 @@ impl RunState {
         })
     }
 
+    /// The wait of the setting `min_interval`, counted from the end of the last run.
     pub fn min_interval(&self, config: &Config) -> Option<Waiting> {
         Some(Waiting::MinInterval { until: self.last.as_ref()?.ended? + config.min_interval })
     }
@@ -140,6 +146,7 @@ impl RunState {
         self.started_unix = started_unix;
     }
 
+    /// The line in `picored status`, with the fields that all modes share. `own` is this node's tag.
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>, own: Tag) -> HandlerStatus<'a> {
         let is_running = self.last.as_ref().is_some_and(|last| last.ended.is_none());
         let runner = if config.place.is_one() { self.runner(config, world, own) } else { None };

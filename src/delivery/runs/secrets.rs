@@ -13,14 +13,15 @@ const SECRET_MIN: usize = 6;
 pub struct Secrets(Vec<Box<str>>);
 
 impl Secrets {
+    /// The values from the handler's `env_file`, and those of other variables whose names suggest a secret.
     pub fn of(config: &Config) -> Self {
         let names = env_file::set(&mut config.secrets.iter().map(|name| &**name));
         let secrets = config.env.iter().filter(|(name, _)| names.contains(&**name) || is_secret(name));
         Self::new(secrets.map(|(_, value)| &**value))
     }
 
-    /// Collects the values to mask. That includes the part after a value's last colon, because programs print it alone
-    /// (`user:password`, a named TSIG key).
+    /// Collects the values to mask. That includes the part after a value's last colon, because a program may print that
+    /// part alone, such as the password of `user:password`.
     pub fn new<'a>(values: impl Iterator<Item = &'a str>) -> Self {
         let parts = values.flat_map(|value| [Some(value), value.rsplit_once(':').map(|(_, last)| last)]);
         Self(parts.flatten().filter(|part| part.len() >= SECRET_MIN).map(Into::into).collect())
@@ -31,22 +32,29 @@ impl Secrets {
     ///
     /// All matches are found before any is replaced, so overlapping secrets are masked completely.
     pub fn mask(&self, output: &[u8]) -> Vec<u8> {
+        // Only the last `OUTPUT_MAX` bytes of a run's output are kept, so an output of that length may have lost its
+        // beginning.
         let is_cut = output.len() >= OUTPUT_MAX;
         let mut is_hidden = vec![false; output.len()];
-        // There may be thousands of secrets, so compare only those whose prefix has the same checksum.
+        // There may be thousands of secrets. They are sorted into 256 lists by a checksum of their first bytes, so that
+        // each position of the output is compared with only one list.
         let mut by_sum = vec![Vec::new(); 256];
         for secret in self.0.iter().map(|secret| secret.as_bytes()) {
             by_sum[prefix_checksum(secret)].push(secret);
-            let is_rest = |len: &usize| output.get(..*len).is_some_and(|start| secret.ends_with(start));
-            if is_cut && let Some(len) = (1..secret.len().min(OUTPUT_MAX)).rev().find(is_rest) {
+            // If the output is cut, hide its longest beginning that is the end of this secret.
+            let is_end_of_secret =
+                |len: &usize| output.get(..*len).is_some_and(|start| secret.ends_with(start));
+            if is_cut && let Some(len) = (1..secret.len().min(OUTPUT_MAX)).rev().find(is_end_of_secret) {
                 is_hidden[..len].fill(true);
             }
         }
+        // Find the complete secrets.
         for at in 0..output.len() {
             let rest = &output[at..];
             let found = by_sum[prefix_checksum(rest)].iter().filter(|secret| rest.starts_with(secret));
             found.for_each(|secret| is_hidden[at..at + secret.len()].fill(true));
         }
+        // Replace each stretch of hidden bytes with one mask.
         let mut masked = Vec::with_capacity(output.len());
         let mut was_hidden = false;
         for (byte, hidden) in output.iter().zip(is_hidden) {

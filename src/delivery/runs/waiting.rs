@@ -11,19 +11,19 @@ use crate::time::Instant;
 pub enum Waiting {
     /// A safety rule keeps this node from acting.
     Safety(Reason),
-    /// There is no desired set yet.
+    /// There is no desired set yet. The value is the safety rule that is in the way, if any.
     Undecided(Option<Reason>),
     /// The First run rule: the published set is still unknown.
     FirstRun(FirstRunWait),
     /// Another node is the runner; `None` if no node is available.
     Runner(Option<Box<str>>),
-    /// This node's record may be out of date.
+    /// This node has to ask `node` what it has published or sent.
     Fetch { node: Rc<str> },
-    /// The Patience rule: that node's tag announces a run.
+    /// The tag of `node` announces a run, and two runs must not overlap.
     PeerRun { node: Rc<str>, until: Instant },
     /// A run that the previous process started may still be going on.
     Orphan { until: Instant },
-    /// The handler is running for another app, or is stuck.
+    /// The handler is running for another app, or its last process has survived KILL.
     OwnRun,
     /// The Pace rule: too many handlers are running, or have just run.
     Pace,
@@ -61,11 +61,12 @@ pub enum FirstRunWait {
 }
 
 impl Waiting {
-    /// The timed wait that ends last, if any is still on.
+    /// The wait among `waits` that ends last. `None` if all are over. Waits without an end time are ignored.
     pub fn longest(now: Instant, waits: &[Option<Self>]) -> Option<Self> {
         waits.iter().flatten().max_by_key(|it| it.until()).filter(|it| it.until() > Some(now)).cloned()
     }
 
+    /// When the wait ends, if that is known.
     pub fn until(&self) -> Option<Instant> {
         match self {
             Self::PeerRun { until, .. }
@@ -79,6 +80,7 @@ impl Waiting {
         }
     }
 
+    /// Whether `picored sync` would start a run in spite of this wait.
     pub fn is_skipped_by_sync(&self) -> bool {
         matches!(
             self,
@@ -97,7 +99,7 @@ impl Waiting {
     }
 }
 
-/// `{:#}` leaves out the advice.
+/// Some reasons end with advice for the operator. The format `{:#}` leaves it out.
 impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,4 +1,7 @@
 //! Reads the handlers' part of a state file of format 1 (picored 0.1). The other parts are the same in format 2.
+//!
+//! The structs have the field names of that format. They are converted to the current types, in which a job's *record*
+//! has its published set and each node's last run.
 
 use std::rc::Rc;
 
@@ -19,11 +22,13 @@ objects! {
         queue: Option<OldQueue>,
     }
 
+    /// One app of a `sync` or `picored1` handler.
     struct OldJob requires app, record {
         app: Box<str>,
         record: OldRuns,
-        /// The published set, and the number of the run that published it.
+        /// The published set.
         outside: Option<Vec<Address>>,
+        /// The number of the run that published `outside`.
         outside_lc: u32,
         /// The hash of the handler's settings.
         told_with: Option<u32>,
@@ -31,14 +36,17 @@ objects! {
         round: Vec<Address>,
     }
 
+    /// An `event` handler's runs and its unsent events.
     struct OldQueue requires record, events {
         record: OldRuns,
         events: Vec<SavedEvent>,
     }
 
+    /// What a job or a queue knew about the runs.
     struct OldRuns requires own {
         /// This node's tag.
         own: Box<str>,
+        /// When the current run started, in seconds since 1970.
         running_since: Option<u64>,
         /// The number, node and hash of the newest run.
         greatest: Option<(u32, Rc<str>, Box<str>)>,
@@ -80,7 +88,8 @@ impl OldJob {
             record.add_run(node, run);
             // The format has only the newest run, so all earlier ones count as known.
             record.known_below = run.number;
-            // The set is only certain if the newest run has published it, and no other run overlapped that one.
+            // The record is only `certain` of what DNS has if the newest run has published this set, and no other run
+            // overlapped that one. Otherwise all addresses are `doubtful`, so that the next run writes them again.
             let matches = record.published.as_deref().is_some_and(|set| run.hash == Some(hash(set)));
             record.certain = matches && !self.record.repeat;
             if !record.certain {
@@ -111,6 +120,7 @@ impl OldQueue {
 }
 
 impl OldRuns {
+    /// This node's last run, from its tag. The number is 0 if the node never ran.
     fn own(&self) -> RunEntry {
         let Some(tag) = Tag::parse(&self.own) else { return RunEntry::default() };
         RunEntry { number: tag.number, hash: tag.hash.value() }

@@ -18,12 +18,15 @@ use crate::encoding::packed::packed;
 use crate::safety::addresses::Address;
 
 objects! {
+    /// The state of all handlers.
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct Saved {
         pub(super) handlers: Vec<SavedHandler>,
+        /// The alarms of the open outages.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub(super) outages: Vec<SavedEvent>,
-        /// The outages of the handlers with `group`, if there are `event` handlers without it too.
+        /// `event` handlers with the setting `group` have their own list of outages. It is saved here if there are also
+        /// `event` handlers without `group`, whose list is then in `outages`.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub(super) grouped_outages: Option<Vec<SavedEvent>>,
     }
@@ -35,6 +38,7 @@ objects! {
         pub kind: Box<str>,
         pub jobs: Vec<SavedJob>,
         pub queue: Option<SavedQueue>,
+        /// The last result of the periodic dry runs.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub retest: Option<SavedRetest>,
     }
@@ -47,12 +51,13 @@ objects! {
         pub running_since: Option<u64>,
         /// A hash of the program, its arguments and `env`, as they were when the set was published.
         pub settings: Option<u32>,
-        /// `picored1` calls that are still to be repeated.
+        /// The addresses for which `picored sync` has requested a call of a `picored1` handler that has not been made
+        /// yet.
         pub repeat: Vec<Address>,
         /// What the name servers answer, if that has differed from the published set for too long.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub dns_differs: Option<Box<str>>,
-        /// The records without failover that the Audit rule has found.
+        /// A description of the site's DNS records that no handler updates, and that therefore get no failover.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub unmanaged: Option<Box<str>>,
     }
@@ -65,11 +70,13 @@ objects! {
         pub greatest: u32,
         /// The hash of the last event that this node's last run delivered, if that run succeeded.
         pub delivered: Option<u32>,
+        /// When the current run started, in seconds since 1970.
         pub running_since: Option<u64>,
+        /// The events that are still to be sent.
         pub events: Vec<SavedEvent>,
-        /// The handler's record. Versions 0.1 and 0.2 have none.
+        /// Each node's last run. Versions 0.1 and 0.2 do not save this.
         pub runs: Option<Record>,
-        /// The alert log.
+        /// The log of sent alerts, with the last one about each subject.
         pub words: Vec<SavedAlert>,
     }
 }
@@ -89,7 +96,8 @@ impl SavedHandler {
 }
 
 impl Saved {
-    /// For a file that another node wrote: keeps the records, and drops that node's events and current runs.
+    /// Prepares a state file that another node wrote. It keeps what holds for the whole cluster, which is the records
+    /// and the logs. It drops what belonged to that node: its unsent events, its dry runs and its current runs.
     pub fn drop_own(&mut self) {
         for handler in &mut self.handlers {
             handler.jobs.iter_mut().for_each(|job| job.running_since = None);

@@ -1,4 +1,5 @@
-//! Batches member events for `serf` handlers. Changes within one time window become one call per event kind.
+//! Batches member events for `serf` handlers. Changes within one time window become one call per event kind. A member's
+//! *line* is what the handler reads about it: its name, address, role and tags, separated by tabs.
 //!
 //! As in Serf (coalesce.go, coalesce_member.go), only a member's last change in a window counts. It is skipped if it
 //! repeats the last delivered event, unless it is an update. So a member that fails and returns within one window is
@@ -43,17 +44,19 @@ pub struct MemberLine {
 #[derive(Default)]
 pub struct Flushed {
     pub calls: Vec<MemberBatch>,
-    /// The number of changes that were dropped because the table was full.
+    /// The number of changes that were dropped because too many members were known.
     pub dropped: usize,
 }
 
+/// Collects the member events of the current window.
 #[derive(Default)]
 pub struct Coalescer {
     /// All members that are not forgotten, by name.
     known: SortedMap<Rc<str>, KnownMember>,
-    /// The number of the next change.
+    /// The number of the next change. The numbers keep the changes in order.
     next: u64,
     window: Option<OpenWindow>,
+    /// The number of changes that were dropped in this window, because `known` was full.
     dropped: usize,
 }
 
@@ -108,6 +111,8 @@ impl Coalescer {
             return Flushed::default();
         }
         self.window = None;
+        // Take each member's last change. A member that has moved first fails at its old address, and its update
+        // becomes a join.
         let mut changes = Vec::new();
         let mut moved = Vec::new();
         for (node, known) in self.known.iter_mut() {
@@ -125,6 +130,7 @@ impl Coalescer {
                 changes.push((number, event, MemberLine { node: node.clone(), text: known.text.clone() }));
             }
         }
+        // `Reap` means that the member is forgotten.
         self.known.retain(|_, known| known.delivered != Some(MemberEvent::Reap));
         changes.sort_unstable_by_key(|&(number, ..)| number);
         let mut calls: Vec<MemberBatch> = Vec::new();
@@ -132,6 +138,7 @@ impl Coalescer {
         if !moved.is_empty() {
             calls.push(MemberBatch { event: MemberEvent::Failed, members: moved });
         }
+        // Make one call for each kind of event.
         for (_, event, line) in changes {
             match calls.iter_mut().find(|call| call.event == event) {
                 Some(call) => call.members.push(line),
@@ -142,12 +149,13 @@ impl Coalescer {
     }
 }
 
-/// The second field of a member's line.
+/// The address in a member's line, which is its second field.
 fn address(line: &[u8]) -> Option<&[u8]> {
     line.split(|&byte| byte == b'\t').nth(1)
 }
 
 impl KnownMember {
+    /// Notes the change with this `number`, and the member's new line if there is one.
     fn push(&mut self, number: u64, event: MemberEvent, text: Option<Rc<[u8]>>) {
         let was_reported_alive = matches!(self.delivered, Some(MemberEvent::Join | MemberEvent::Update));
         if let Some(text) = text {
@@ -160,6 +168,7 @@ impl KnownMember {
             }
         }
 
+        // An update does not replace a join that the handlers have not heard of yet.
         let keeps_join = event == MemberEvent::Update
             && !was_reported_alive
             && matches!(self.pending, Some((_, MemberEvent::Join)));

@@ -25,9 +25,12 @@ use crate::time::Instant;
 use crate::wire::serf;
 use coalesce::{Flushed, MemberBatch};
 
+/// The state of one `serf` handler.
 pub struct SerfQueue {
     pub state: RunState,
+    /// The runs that are still to be made. Each has one kind of event, and a line of input for each member that had it.
     calls: VecDeque<MemberBatch>,
+    /// The number of runs so far, for `PICORED_GENERATION`.
     runs: u32,
 }
 
@@ -45,6 +48,7 @@ impl SerfQueue {
     ) -> Option<Run> {
         let config = handler.config;
         let world = pass.world;
+        // `false`: the tag never shows a run. See `tag` for the reason.
         self.state.update_availability(pass, false, handler.wants_takeover);
         // Only the current runner queues events. No other node takes over what it leaves undone.
         if !config.place.is_one() || self.is_runner(config, world) {
@@ -53,6 +57,7 @@ impl SerfQueue {
                 pass.out.report(config, None, ReportKind::Dropped { count });
             }
         }
+        // A run is under way, or picored is shutting down.
         if handler.busy.is_some() {
             return None;
         }
@@ -79,6 +84,7 @@ impl SerfQueue {
                 self.calls.push_back(call);
             }
         }
+        // Drop the oldest calls while the queue is over its limits.
         let lines: usize = self.calls.iter().map(|call| call.members.len()).sum();
         let mut dropped = 0;
         while self.calls.len() > HANDLER_QUEUE_MAX || lines - dropped > SERF_LINES_MAX {
@@ -87,6 +93,7 @@ impl SerfQueue {
         dropped
     }
 
+    /// Logs the end of a run. Failures are only counted for `status`.
     pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         let failures = &mut self.state.retry.failures;
         *failures = if result == RunResult::Success { 0 } else { failures.saturating_add(1) };
@@ -107,6 +114,7 @@ impl SerfQueue {
         let status = self.state.status(config, world, self.tag());
         let phase =
             if status.phase == Phase::Idle && !self.is_empty() { Phase::Waiting } else { status.phase };
+        // A `serf` handler is never disabled or paused by its failures.
         HandlerStatus { phase, gave_up: false, is_failing: false, ..status }
     }
 }
@@ -128,7 +136,8 @@ pub fn line(member: &Member) -> Rc<[u8]> {
 /// One tag of `member` as `name=value`.
 fn tag_pair(member: &Member, name: &[u8], value: &[u8]) -> Vec<u8> {
     match str::from_utf8(name).ok().and_then(Name::parse) {
-        // Version 0.2 leaves the commas in a check's output.
+        // This tag has the output of an app's check. Version 0.2 leaves commas in it, which a script would take for the
+        // end of the tag. `from_text` encodes the text as later versions do.
         Some(Name::Why(app)) if member.tags().has(Name::App(app)) => {
             [name, b"=", from_text(&String::from_utf8_lossy(value)).as_bytes()].concat()
         }
@@ -149,6 +158,7 @@ fn escaped(text: &[u8]) -> Vec<u8> {
     escaped
 }
 
+/// Builds the run for one call. `generation` is the run's number.
 pub fn run(config: &Config, world: &World<'_>, call: &MemberBatch, generation: u32) -> Run {
     let stdin = call.members.iter().flat_map(|line| line.text.iter().copied()).collect();
     Run::new(config, environment(config, world, call, generation), stdin)
@@ -186,7 +196,8 @@ fn tag_variable(tag: &str) -> String {
     format!("SERF_TAG_{}", tag.chars().map(variable_char).collect::<String>())
 }
 
-/// What one character of a tag's name becomes in the name of its variable.
+/// What one character of a tag's name becomes in the name of its variable. A character whose upper case is several
+/// characters, such as `ß`, becomes `_`.
 fn variable_char(c: char) -> char {
     let mut upper = c.to_uppercase();
     match (upper.next(), upper.next()) {

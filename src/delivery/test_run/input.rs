@@ -23,6 +23,7 @@ use crate::view;
 /// The value of `PICORED_EVENT` without `--event`.
 const TEST: &str = "test";
 
+/// The cause of a made-up alarm, and the text of a test message.
 const TEST_WHY: &str = "this is a test";
 
 impl Delivery {
@@ -37,6 +38,7 @@ impl Delivery {
         let mut run = match config.mode {
             Mode::Serf => serf_run(config, world, world.member(node), test.event),
             Mode::Fence => {
+                // This only checks the name, because a fence has a single app.
                 app_of(config, test.app)?;
                 fence::FenceCall::TEST.run(config, now, world)
             }
@@ -76,6 +78,7 @@ impl Delivery {
             None => app.map(|app| app.addresses(&Instance::is_good).into()).unwrap_or_default(),
         };
 
+        // A job's record says what is published, and so what the run would add and remove.
         let job =
             app.and_then(|app| self.jobs_of(&app.name).find(|(handler, _)| handler.name == config.name));
         let record = job.map(|(_, job)| job.record());
@@ -124,6 +127,7 @@ fn test_event(world: &World<'_>, kind: EventKind, app: Option<&AppDecision>, nod
     Occurrence { outage: if event.is_alarm() { Some(outage) } else { None }, ..event }
 }
 
+/// Makes up an event without an outage. It has the addresses of the app on `node`, or else the node's own.
 fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Option<&Member>) -> Occurrence {
     if kind.is_about_site() {
         return Occurrence::of_site(kind, app.map_or("", |app| &app.name));
@@ -135,15 +139,19 @@ fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Op
     Occurrence::about(kind, node.into(), app.map(|app| &*app.name), addrs)
 }
 
+/// The test run of a `serf` handler. It is about `member`, and its event is `member-update` unless the operator names
+/// another.
 fn serf_run(config: &Config, world: &World<'_>, member: Option<&Member>, event: Option<EventKind>) -> Run {
     let event = event.map_or(MemberEvent::Update, EventKind::for_serf);
     let line = member.map(|member| MemberLine { node: (&*member.name).into(), text: serf::line(member) });
+    // The last argument is the run's number.
     serf::run(config, world, &MemberBatch { event, members: line.into_iter().collect() }, 1)
 }
 
 /// Changes the environment and the standard input, so that the handler knows that this is a test.
 fn label_as_test(run: &mut Run, me: &str, test: TestRequest<'_>) {
     let event = test.event.map_or(TEST, EventKind::as_str);
+    // `test.sends` is the option `--send`.
     for (name, value) in &mut run.env {
         match &**name {
             "PICORED_DRY_RUN" if !test.sends => *value = "1".into(),
@@ -151,6 +159,8 @@ fn label_as_test(run: &mut Run, me: &str, test: TestRequest<'_>) {
             // With `--event`, the message stays as a real one would be.
             _ if test.event.is_some() => {}
             "PICORED_WHY" if test.sends => *value = TEST_WHY.into(),
+            // A pager opens an incident for each line of this variable. The state `over` describes one that has already
+            // ended.
             "PICORED_SUBJECTS" => *value = format!("over\t{TEST}\t\t{me}\t{TEST_WHY}").into(),
             "PICORED_NEXT_STEPS" => *value = "".into(),
             "PICORED_SUMMARY" | "PICORED_TEXT" if !value.is_empty() => {
@@ -159,6 +169,7 @@ fn label_as_test(run: &mut Run, me: &str, test: TestRequest<'_>) {
             _ => {}
         }
     }
+    // The JSON on standard input gets the same labels.
     if let Ok(Value::Object(mut input)) = json::read(&run.stdin) {
         input.insert("dry_run".into(), (!test.sends).into());
         if input.contains_key("event") {

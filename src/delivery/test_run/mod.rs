@@ -1,7 +1,8 @@
 //! `picored test-handler`: runs a handler once with the input that it would get now, labelled as a test.
 //!
-//! The handler starts no other run during a test, but the result changes no job or queue. This file starts the test and
-//! explains its result. `input` builds the run, and `no_daemon` does so for `doctor`, which may have no daemon to ask.
+//! The handler starts no other run during a test, and the result changes nothing of what picored knows to be published
+//! or sent. This file starts the test and explains its result. `input` builds the run, and `no_daemon` does so for
+//! `doctor`, which may have no daemon to ask.
 
 mod input;
 mod no_daemon;
@@ -21,6 +22,7 @@ pub use no_daemon::{real_without_daemon, without_daemon};
 #[derive(Clone, Copy, Debug)]
 pub struct TestRequest<'a> {
     pub handler: &'a str,
+    /// `--event`: the event to make up.
     pub event: Option<EventKind>,
     /// The app to test. The default is the handler's first one.
     pub app: Option<&'a str>,
@@ -40,12 +42,14 @@ pub struct TestEnd {
 }
 
 impl Delivery {
-    /// Starts a run from [`Delivery::test_run`], unless its handler is running.
+    /// Starts a run from [`Delivery::test_run`]. `None` if the handler is unknown or is running. That includes a run
+    /// from before a reload, whose handler is then in `retired`.
     pub fn start_test(&mut self, now: Instant, run: Run) -> Option<RunId> {
         let handler = self.handlers.iter_mut().find(|handler| handler.config.name == run.handler)?;
         if handler.child.is_some() || self.retired.iter().any(|old| old.config.name == run.handler) {
             return None;
         }
+        // A periodic dry run gives way to the test.
         handler.cancel_retest(&mut self.out);
 
         let child = HandlerProcess::start(now, &mut self.out, &handler.config, None, run);
@@ -54,7 +58,8 @@ impl Delivery {
         Some(id)
     }
 
-    /// Replaces [`Delivery::handle_exit`] for a test.
+    /// Takes the exit of a test run, in place of [`Delivery::handle_exit`]. `None` if no handler has a run with this
+    /// `id`.
     pub fn end_test(&mut self, id: RunId, exit: &Exit, output: &[u8]) -> Option<TestEnd> {
         let mut handlers = self.handlers.iter_mut().chain(&mut self.retired);
         let (child, config) = handlers
@@ -73,7 +78,7 @@ fn consequence(mode: Mode, place: Place, exit: &Exit, timed_out: bool) -> (bool,
         (RunResult::Success, Mode::Event | Mode::Serf) => "success: the event would count as delivered",
         (RunResult::Success, Mode::Picored1) => "success: the address would count as updated",
         (RunResult::Success, Mode::Fence) => "success: this server would count as refusing visitors",
-        // As Serf does it.
+        // Serf does not retry a handler either.
         (_, Mode::Serf) if timed_out => "timed out: would not be retried",
         (_, Mode::Serf) => "failed: would not be retried",
         (RunResult::Fatal, _) if place.is_one() => "cannot work on this node: another node would take over",

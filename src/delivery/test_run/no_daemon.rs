@@ -17,7 +17,7 @@ use crate::time::Instant;
 use crate::{tags, view};
 
 /// The dry run of `doctor`, as if the servers of `set` were the cluster, and all were up. `app` is empty for an `event`
-/// handler.
+/// handler. With `sends`, that handler really delivers a test message.
 pub fn without_daemon(
     config: &Config,
     node: &str,
@@ -29,14 +29,16 @@ pub fn without_daemon(
     in_world_of(node, cluster, app, set, &|now, world| {
         let app = if app.is_empty() { None } else { Some(app) };
         let test = TestRequest { handler: &config.name, event: None, app, node: None, sends };
+        // The 0 seeds the random numbers, which a test run does not use.
         let delivery = Delivery::new(node.into(), core::slice::from_ref(config), 0, now);
         delivery.test_run(now, world, test).expect("the handler and its app exist")
     })
 }
 
-/// Like [`without_daemon`], but the run of this `sync` handler does publish `set`.
+/// A real run of a `sync` handler, which publishes `set`. The cluster is made up as in [`without_daemon`].
 pub fn real_without_daemon(config: &Config, node: &str, cluster: &str, app: &str, set: &[Address]) -> Run {
     in_world_of(node, cluster, app, set, &|now, world| {
+        // An empty record says that nothing is known to be published, so every address counts as added.
         let record = Record::default();
         let change = record.change_to(set);
         let input = RunInput::new(config, now, world, world.app(app), "manual");
@@ -44,7 +46,7 @@ pub fn real_without_daemon(config: &Config, node: &str, cluster: &str, app: &str
     })
 }
 
-/// Builds a run in a cluster that has the servers of `set`.
+/// Makes up a cluster that has the servers of `set` and wants to publish that set, and calls `build` with it.
 fn in_world_of(
     node: &str,
     cluster: &str,
@@ -80,6 +82,7 @@ fn healthy_member(name: &str, app: &str, set: &[Address], now: Instant) -> Membe
     let addrs: Vec<_> =
         set.iter().filter(|address| *address.node == *name).map(|address| address.addr).collect();
     let publish = Name::Publish.with(&view::publish_tag(&addrs, &[]).unwrap_or_default());
+    // The member's gossip address is not used, so its port is 0.
     let mut member = Member::new(name, (addrs[0], 0).into(), now);
     member.meta = tags::encode(&[Name::App(app).with("up"), publish]).into();
     member

@@ -1,12 +1,14 @@
 //! Decides whether this server may send requests to the DNS provider now. It does no I/O.
 //!
-//! A provider has *limits*, such as 1,200 requests in a *window* of five minutes, and all servers of the cluster draw on
-//! them. The servers do not tell each other what they have spent. Each keeps within its own *part* of every limit. The part
-//! is larger for a more important run, so that *routine* work (the periodic comparisons and dry runs) cannot use up what a
-//! failover needs. The parts of the whole cluster add up to the figures at [`Priority`].
+//! A provider has *limits*, such as 1,200 requests in a *window* of five minutes, and all servers of the cluster draw
+//! on them. The servers do not tell each other what they have spent. Each keeps within its own *part* of every limit.
+//! The part is larger for a more important run, so that *routine* work (the periodic comparisons and dry runs) cannot
+//! use up what a failover needs. [`Priority`] lists how much of a limit all servers together may use for each kind of
+//! run.
 //!
 //! A *task* is one handler's routine work. While requests are scarce, each task uses the API only once in a *round*.
-//! `usage.rs` has what this server has spent so far.
+//! `usage.rs` has what this server has spent so far, and the *reservations*: the requests that the runs under way
+//! expect to make. Times are since 1970.
 
 use core::time::Duration;
 
@@ -15,8 +17,9 @@ use crate::tools::lookup::limits::{Cost, Limit};
 
 /// The fraction of each limit that the resyncs and dry runs of all servers may use together.
 const ROUTINE_PART: f64 = 0.2;
-/// A round is the time in which each routine task uses the API once. It is made this much longer than the limit requires.
-/// Without that slack, the part would always be nearly used up, and only the cheapest tasks would ever fit into the rest.
+/// A round is the time in which each routine task uses the API once. It is made this much longer than the limit
+/// requires. Without that slack, the server's part would always be nearly used up, and a task that needs many requests
+/// would never find room.
 const ROUND_SLACK: f64 = 1.3;
 /// How long a run waits if only the reservations of other runs are in its way.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
@@ -26,23 +29,25 @@ const LOOK_AGAIN: Duration = Duration::from_millis(200);
 pub enum Priority {
     /// A periodic comparison of the records (a resync), or a periodic dry run (`retest`): a fifth of each limit.
     Routine,
-    /// A first run, `picored sync`, an operator's dry run, or a repair (a frequent resync while a server is out): up to 45
-    /// %.
+    /// Up to 45 % of each limit. This is for a first run, `picored sync`, an operator's dry run, and a repair (a
+    /// frequent resync while a server is out).
     Setup,
-    /// A server is added to others: up to 75 %.
+    /// A server is added to those that are already published: up to 75 % of each limit.
     Addition,
-    /// An address is removed: the whole limit, unless reaching it would lock the account.
+    /// An address is removed: the whole limit. If reaching the limit would lock the account, 95 % of it.
     Failover,
 }
 
 /// How the cluster's work at the provider is divided.
 #[derive(Clone, Copy, Debug)]
 pub struct Share {
+    /// The number of servers.
     pub servers: u32,
     /// The fraction of the provider's jobs that this server runs.
     pub jobs: f64,
 }
 
+/// The provider's limits, and this server's share of them.
 pub struct Budget {
     pub limits: &'static [Limit],
     pub share: Share,
@@ -52,11 +57,13 @@ pub struct Budget {
 #[derive(Clone, Copy, Debug)]
 pub struct Wait {
     pub time: Duration,
+    /// The limit that imposes the wait.
     pub limit: &'static Limit,
 }
 
 impl Budget {
-    /// The longest wait that a limit imposes on a run. `task` names it among [`AccountUsage::routine_runs`].
+    /// The longest wait that a limit imposes on a run that expects to spend `cost`. `None` if the run may begin. `task`
+    /// is its key in [`AccountUsage::routine_runs`].
     pub fn wait(
         &self,
         usage: &AccountUsage,
@@ -86,8 +93,10 @@ impl Budget {
             .is_some_and(|part| f64::from(usage.spent(now, limit)) > part / 2.0)
     }
 
-    /// How many of the limit's requests this server may have spent. `None`: as many as the provider answers.
+    /// How many of the limit's requests this server may use at this priority. `None` if it may go on until the provider
+    /// refuses.
     fn part(&self, limit: &Limit, priority: Priority) -> Option<f64> {
+        // A limit that the provider counts for each server separately is not divided.
         let share = if limit.is_per_server { Share { servers: 1, jobs: 1.0 } } else { self.share };
         // The routine fifth is divided equally among the servers. What a priority may use beyond it is divided by their
         // shares of the jobs. With 1,200 requests, three servers and half of the jobs, an addition may use 1,200 * (0.2 / 3
@@ -109,6 +118,7 @@ impl Budget {
 /// How long until `cost` fits into this server's `part` of the limit. A run that needs more than the whole `part` waits
 /// until none of it is in use.
 fn wait_for_room(usage: &AccountUsage, now: Duration, limit: &Limit, part: f64, cost: Cost) -> Duration {
+    // `counted` is the number of requests in a cost that count towards this limit.
     let mut room = part - f64::from(limit.counted(cost));
     // Go back from the newest entry of the log. The first one that no longer fits has to leave the window before the run
     // can begin.
@@ -123,14 +133,15 @@ fn wait_for_room(usage: &AccountUsage, now: Duration, limit: &Limit, part: f64, 
         }
     }
 
-    // The runs that are under way often need less than they expect, so they are no reason to wait for a whole window.
+    // The spent requests leave enough room, but the reservations may not. Runs often need less than they have reserved,
+    // so this only waits for a moment and then looks again.
     let reserved: u32 = usage.reserved.values().map(|(_, cost)| limit.counted(*cost)).sum();
     if reserved > 0 && f64::from(reserved) > room { LOOK_AGAIN } else { Duration::ZERO }
 }
 
 /// How long until the task may use the API again. The pause is long enough for every other task to use it once, so that
-/// the same tasks do not always come first. If all of them together cost twice the `part`, that is two windows, times
-/// [`ROUND_SLACK`].
+/// the same tasks do not always come first. For example, if all tasks together cost twice the `part`, the pause is two
+/// windows, multiplied by [`ROUND_SLACK`].
 fn wait_for_next_round(
     usage: &AccountUsage,
     now: Duration,

@@ -33,20 +33,25 @@ pub use occasion::Occasion;
 pub use store::SharedFile;
 use usage::AccountUsage;
 
-/// A run sleeps through a wait up to this long, and ends if it is longer.
+/// A run that has to wait for at most this long sleeps. At a longer wait it ends with an error, and the daemon repeats
+/// it later.
 const SLEEP_MAX: Duration = Duration::from_secs(2);
 const READ: Cost = Cost { reads: 1, writes: 0 };
 const WRITE: Cost = Cost { reads: 0, writes: 1 };
 
+/// This run's access to the account's shared files.
 pub struct Account {
+    /// The facts about the provider.
     profile: &'static Profile,
     budget: Budget,
+    /// What this server has spent, as an [`AccountUsage`].
     usage: SharedFile,
     /// The API's recent answers about which zones exist.
     pub zones: SharedFile,
     /// The names at Cloudflare whose last record was proxied when this server deleted it.
     pub proxied_names: SharedFile,
-    /// Identifies this handler among those of the account. Its dry runs count as a separate task.
+    /// Identifies this handler in the shared files, by a hash of its DNS names. Its dry runs have a different value
+    /// than its real runs.
     task: String,
     /// The requests that this run has made.
     spent: Mutex<Cost>,
@@ -55,10 +60,11 @@ pub struct Account {
 }
 
 impl Account {
+    /// Finds the account's files. For a provider without known limits, no files are used.
     pub fn open(profile: &'static Profile, settings: &Settings, environment: &Environment) -> Self {
         let limits = limits::of_provider(profile.name);
         let folder = if limits.is_empty() { None } else { store::folder(environment.get("TMPDIR")) };
-        // Several nodes may share a machine.
+        // Several nodes may share a machine, so the node's name is part of the files' names.
         let key = hash((&settings.url, &settings.token, environment.get("PICORED_SELF")));
         let store =
             |kind: &str| SharedFile::new(folder.as_deref(), &format!("{}-{key:016x}.{kind}", profile.name));
@@ -75,7 +81,7 @@ impl Account {
         }
     }
 
-    /// Lets a run begin. The error says how long it has to wait.
+    /// Reserves `cost` for this run, after a short sleep if necessary. The error says how long the run has to wait.
     pub fn admit(&self, priority: Priority, cost: Cost) -> Result<()> {
         loop {
             let Err(error) = self.with_usage(|usage, now| self.try_to_admit(usage, now, priority, cost))
@@ -90,6 +96,8 @@ impl Account {
         }
     }
 
+    /// Makes the reservation, unless the budget or a pause that the provider has asked for is in the way. The error
+    /// names the longer wait.
     fn try_to_admit(
         &self,
         usage: &mut AccountUsage,
@@ -136,12 +144,13 @@ impl Account {
         self.with_usage(|usage, now| self.budget.is_tight(usage, now))
     }
 
-    /// Whether the name servers have shown the same wrong records before, while the API had the right ones. `answer` is the
-    /// hash of those records.
+    /// Whether this handler has had the same *false alarm* before: the name servers showed wrong records, while the API
+    /// had the right ones. `answer` is the hash of the wrong records.
     pub fn is_false_alarm(&self, answer: u64) -> bool {
         self.with_usage(|usage, _| usage.false_alarms.get(&self.task) == Some(&answer))
     }
 
+    /// Remembers the hash of a false alarm for this handler. `None` forgets it.
     pub fn set_false_alarm(&self, answer: Option<u64>) {
         self.with_usage(|usage, _| match answer {
             Some(answer) => usage.false_alarms.insert(self.task.clone(), answer),
@@ -149,14 +158,15 @@ impl Account {
         });
     }
 
+    /// Counts a request that is about to be sent.
     pub fn handle_request(&self, method: Method) {
         let cost = if method == Method::Get { READ } else { WRITE };
         *lock(&self.spent) += cost;
         self.with_usage(|usage, now| usage.spend(now, cost));
     }
 
-    /// If the provider asks for a wait, pauses all runs of the account on this server. A limit of a single zone pauses
-    /// nothing.
+    /// If the provider asks for a wait, pauses all runs of the account on this server. A refused write pauses nothing
+    /// if the provider limits the writes of each zone separately.
     pub fn handle_refusal(&self, method: Method, error: &Error) {
         let is_about_one_zone = method != Method::Get && self.profile.limits_writes_by_zone;
         if let Some(wait) = error.retry_after
@@ -171,6 +181,7 @@ impl Account {
         self.with_usage(|usage, now| usage.routine_runs.insert(self.task.clone(), (now, *lock(&self.spent))));
     }
 
+    /// Calls `change` with the locked usage file and the current time, and saves the result.
     fn with_usage<R>(&self, change: impl FnOnce(&mut AccountUsage, Duration) -> R) -> R {
         self.usage.with(|usage: &mut AccountUsage| {
             let now = now();

@@ -7,16 +7,19 @@
 use super::budget::{Priority, Share};
 use crate::dns::environment::Environment;
 
+/// Why the handler runs.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Occasion {
-    /// A change or a dry run, which needs the API and waits for it.
+    /// A change or a dry run. It cannot do without the API, so it waits if its priority leaves it no requests.
     Work(Priority),
+    /// An ordinary, periodic resync.
     Resync,
     /// A frequent resync, while a server is missing or out.
     Repair,
 }
 
 impl Occasion {
+    /// Reads the occasion from the daemon's variables. The first rule that matches decides.
     pub fn of(environment: &Environment) -> Self {
         let count = |name| environment.list(name).len();
         let is_resync = environment.get("PICORED_REASON") == Some("resync") && count("PICORED_REMOVE") == 0;
@@ -24,8 +27,8 @@ impl Occasion {
         let priority = match environment.get("PICORED_PURPOSE") {
             Some("repair") if is_resync => return Self::Repair,
             Some("resync") | None if is_resync => return Self::Resync,
-            // This run must not be postponed, so it gets the highest priority. Either it was started by hand and nobody
-            // would repeat it, or an old daemon would count it as failed.
+            // Without `PICORED_SHARE`, the run was started by hand, or by an old daemon. It must not be postponed,
+            // because nobody would repeat it or it would count as failed. So it gets the highest priority.
             _ if environment.get("PICORED_SHARE").is_none() => Priority::Failover,
             Some("retest") => Priority::Routine,
             _ if environment.is_on("PICORED_DRY_RUN") => Priority::Setup,
@@ -40,7 +43,8 @@ impl Occasion {
     }
 }
 
-/// This server's share of the work at the provider. Without `PICORED_SHARE`, it has all jobs.
+/// This server's share of the work at the provider. `PICORED_SHARE` is the fraction of the jobs that it runs. Without
+/// that variable, it is taken to run all of them.
 pub fn share(environment: &Environment) -> Share {
     Share {
         servers: environment.list("PICORED_ALL_NODES").len().max(1) as u32,

@@ -14,13 +14,15 @@ use serde::de::DeserializeOwned;
 
 /// The longest wait for a file's lock. A run that was stopped while it held the lock must not hold up the others.
 const LOCK_TIME_MAX: Duration = Duration::from_secs(2);
+/// The pause between attempts to get the lock.
 const LOCK_PAUSE: Duration = Duration::from_millis(5);
 /// The largest file that is read. It has room for ten thousand zones.
 const FILE_MAX: u64 = 2 << 20;
 /// The free space that a folder needs, which is enough for the longest log of requests.
 const ROOM_MIN: u64 = 512 << 10;
 
-/// One shared JSON file. Without a path, each use begins with the default value.
+/// One shared JSON file. It has no path if there is no usable folder. Nothing is saved then, and each use begins with
+/// the default value.
 #[derive(Default)]
 pub struct SharedFile(Option<PathBuf>);
 
@@ -38,7 +40,8 @@ impl SharedFile {
         let mut value = serde_json::from_slice(&before).unwrap_or_default();
         let result = change(&mut value);
 
-        // A write that is cut short leaves no valid JSON.
+        // The file is emptied first. So a write that is cut short leaves invalid JSON, and the next run starts from the
+        // default value.
         if let Some(after) = serde_json::to_vec(&value).ok().filter(|after| *after != before) {
             let _ = file.set_len(0).and_then(|()| file.write_all_at(&after, 0));
         }
@@ -46,7 +49,8 @@ impl SharedFile {
     }
 }
 
-/// This user's folder. Memory comes before the disk, which may be full or frozen.
+/// Finds or creates this user's folder for the files. After `tmpdir`, `/dev/shm` is tried first, because it is in
+/// memory, and the disk may be full or may hang.
 pub fn folder(tmpdir: Option<&str>) -> Option<PathBuf> {
     let user = rustix::process::geteuid().as_raw();
 
@@ -71,6 +75,7 @@ fn has_room(folder: &Path) -> bool {
     statvfs(folder).is_ok_and(|disk| disk.f_blocks == 0 || disk.f_bavail * disk.f_frsize >= ROOM_MIN)
 }
 
+/// Opens and locks the file. `None` if that fails or takes too long.
 fn locked(path: &Path) -> Option<File> {
     let file =
         OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(path).ok()?;

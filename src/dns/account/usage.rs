@@ -35,9 +35,9 @@ pub struct AccountUsage {
     /// When each handler's resync or retest last used the API, and what it spent.
     #[serde(rename = "turns")]
     pub routine_runs: BTreeMap<String, (Duration, Cost)>,
-    /// A run without requests to spare asks the zone's name servers. If they show wrong records and the API then shows the
-    /// right ones, that was a false alarm. This has the hash of each handler's last such answer, so that it costs no more
-    /// requests.
+    /// For each handler, a hash of the name servers' answer at its last *false alarm*. When requests are scarce, a
+    /// resync asks the zone's name servers, and only uses the API if they show wrong records. If the API then shows the
+    /// right ones, that was a false alarm. A later resync that gets the same answer does not use the API again.
     pub false_alarms: BTreeMap<String, u64>,
 }
 
@@ -53,6 +53,7 @@ impl AccountUsage {
         self.paused_until = self.paused_until.min(now + PAUSE_MAX);
     }
 
+    /// Enters requests into the log.
     pub fn spend(&mut self, now: Duration, cost: Cost) {
         match self.log.last_mut() {
             Some((at, sum)) if now < *at + ENTRY_LENGTH => *sum += cost,
@@ -71,6 +72,7 @@ impl AccountUsage {
         recent.map(|(_, cost)| limit.counted(*cost)).sum()
     }
 
+    /// How much longer the pause lasts that the provider has asked for.
     pub fn pause_left(&self, now: Duration) -> Duration {
         self.paused_until.saturating_sub(now)
     }

@@ -1,7 +1,8 @@
 //! Turns a failed request into an error: a class, which decides what happens next, and a message for the operator.
 //!
-//! A *refusal* is an answer in which the API rejects the request, and its *reasons* are the messages in that answer's body. A
-//! *fault* is a request that has got no usable answer at all.
+//! A *refusal* is an answer in which the API rejects the request, and its *reasons* are the messages in that answer's
+//! body. A *fault* is a request that has got no usable answer at all. The class `OutOfTime` covers both timeouts and
+//! rate limits.
 
 use core::time::Duration;
 
@@ -20,8 +21,8 @@ impl Api<'_> {
     pub fn refusal(&self, answer: &ApiAnswer) -> Error {
         let reply = &answer.reply;
         let reasons = self.reasons(reply);
-        // `Retry-After` is believed only with the statuses that providers use for a rate limit. A gateway also puts it on
-        // its own errors, although the next request would work.
+        // `Retry-After` is believed only with the statuses that providers use for a rate limit. A gateway in front of
+        // the API also sends that header with its own errors, although the next request would work at once.
         let told_wait = if matches!(reply.status, 400 | 403 | 429) { reply.retry_after() } else { None };
         let kind = kind_of(reply.status, &reasons.join(" "), told_wait.is_some());
         let retry_after = match told_wait {
@@ -52,6 +53,7 @@ impl Api<'_> {
 
     /// The beginning of a refusal's message: what the API has said, and to which request.
     fn cause(&self, answer: &ApiAnswer, reasons: &[String]) -> String {
+        // `title` is the provider's name in messages.
         let ApiAnswer { reply, request, title } = answer;
         let source = format!("HTTP {} from {title} for {request}", reply.status);
         if !reasons.is_empty() {
@@ -119,7 +121,9 @@ fn kind_of(status: u16, reasons: &str, has_retry_after: bool) -> ErrorClass {
             ErrorClass::OutOfTime
         }
         429 => ErrorClass::OutOfTime,
+        // Conflict, Locked and Internal Server Error: one record is in trouble, and the API is up.
         409 | 423 | 500 => ErrorClass::Busy,
+        // Request Timeout, Too Early, and the other server errors.
         408 | 425 | 501.. => ErrorClass::Unavailable,
         300..=399 => ErrorClass::Refused,
         _ if mentions(&["quota", "limit_exceeded"]) => ErrorClass::Refused,

@@ -25,19 +25,22 @@ use crate::text::shortened;
 /// The longest message from the provider that is shown in full.
 const REASON_MAX: usize = 200;
 
+/// One run's connection to the provider's API.
 pub struct Api<'a> {
     pub profile: &'static Profile,
     settings: &'a Settings,
     pub account: &'a Account,
     client: HttpClient<'a>,
+    /// When the run's time, the setting `DNS_TIMEOUT`, is up.
     deadline: Mutex<Instant>,
 }
 
-/// A reply with a status of 2xx.
+/// A reply together with its request. Those that [`Api`] returns have a status of 2xx.
 pub struct ApiAnswer {
     pub reply: HttpReply,
     /// The request as messages name it, such as `GET /zones`.
     request: String,
+    /// The provider's name in messages.
     title: &'static str,
 }
 
@@ -61,22 +64,25 @@ impl<'a> Api<'a> {
         self.request(method, path, None)
     }
 
+    /// A request with `body` as JSON.
     pub fn send(&self, method: Method, path: &str, body: &impl Serialize) -> Result<ApiAnswer> {
         let body = serde_json::to_string(body).expect("strings and numbers");
         self.request(method, path, Some(&body))
     }
 
-    /// Tests the token by deleting something that does not exist, which needs the same permission as any write.
+    /// Tests the token by deleting something that does not exist, which needs the same permission as any write. Returns
+    /// a sentence about the result.
     pub fn test_by_deleting(&self, path: &str) -> Result<String> {
         let Profile { token_setting, title, .. } = self.profile;
 
         match self.ask(Method::Delete, path) {
-            // Success or HTTP 404 shows that the token may write. Another plain refusal leaves that open. Any other error,
-            // such as a refused token, fails the test.
+            // Any error but an ordinary refusal by the API fails the test, for example a rejected token or a timeout.
             Err(error) if error.kind != ErrorClass::Refused || error.status.is_none() => Err(error),
+            // The API has refused for another reason than HTTP 404, which says nothing about the permission.
             Err(error) if !error.is_not_found() => {
                 Ok(format!("could not determine whether {token_setting} may write: {}", error.message))
             }
+            // Success or HTTP 404 shows that the token may write.
             _ => Ok(format!("{token_setting} may write: {title} let it delete a record that does not exist")),
         }
     }
@@ -85,7 +91,7 @@ impl<'a> Api<'a> {
         lock(&self.deadline).saturating_duration_since(Instant::now())
     }
 
-    /// The requests of `work` get half of the time that is left.
+    /// Runs `work` with an earlier deadline, so that its requests use at most half of the time that is left.
     pub fn in_half_the_time<R>(&self, work: impl FnOnce() -> R) -> R {
         let half = self.time_left() / 2;
         *lock(&self.deadline) -= half;
@@ -94,8 +100,9 @@ impl<'a> Api<'a> {
         result
     }
 
-    /// Sends a request. Without `DNS_ZONE`, it repeats the request after HTTP 429 while there is time. Such a run may have
-    /// so many zones that it reaches the rate limit every time, so failing and repeating the whole run would never succeed.
+    /// Sends a request. Without the setting `DNS_ZONE`, a request that hits the rate limit (HTTP 429) is repeated after
+    /// the wait, if a second is still left then. The names of such a run may be in so many zones that it hits the limit
+    /// every time. If it failed and started afresh, it would never finish.
     fn request(&self, method: Method, path: &str, body: Option<&str>) -> Result<ApiAnswer> {
         loop {
             match self.request_once(method, path, body) {
@@ -109,6 +116,7 @@ impl<'a> Api<'a> {
         }
     }
 
+    /// Sends a request with the token. Any status but 2xx is an error.
     fn request_once(&self, method: Method, path: &str, body: Option<&str>) -> Result<ApiAnswer> {
         let name = format!("{} {}", method.as_str(), path.split('?').next().unwrap_or(path));
         let timeout = self.time_left();
@@ -133,6 +141,7 @@ impl<'a> Api<'a> {
             self.account.handle_refusal(method, &error);
             return Err(error);
         }
+        // Check that the body is JSON, and not for example a proxy's login page. Only a write may have an empty body.
         if method == Method::Get || !answer.reply.body.is_empty() {
             answer.parse::<IgnoredAny>()?;
         }
@@ -141,7 +150,8 @@ impl<'a> Api<'a> {
 }
 
 impl ApiAnswer {
-    /// Parses the JSON body. A missing list is an error, so that it is never mistaken for an empty one.
+    /// Parses the JSON body. A body that lacks a required field is an error. So a missing list of records is never
+    /// mistaken for an empty one.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T> {
         serde_json::from_slice(&self.reply.body).map_err(|error| {
             let flaw = if error.is_data() {

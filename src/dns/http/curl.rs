@@ -7,7 +7,8 @@ use super::{HttpFault, HttpReply, HttpRequest, REPLY_MAX};
 
 /// Sends the request. Returns `None` if curl is not installed.
 pub fn send(url: &str, request: &HttpRequest<'_>) -> Option<Result<HttpReply, HttpFault>> {
-    // All options go to standard input, because any user can read a process's arguments.
+    // `-q` skips the user's .curlrc, and `-K -` reads the options from standard input. They are not passed as
+    // arguments, because they contain the token, and any user can read a process's arguments.
     let mut command = Command::new("curl");
     command.args(["-q", "-K", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
 
@@ -18,6 +19,7 @@ pub fn send(url: &str, request: &HttpRequest<'_>) -> Option<Result<HttpReply, Ht
     }
 }
 
+/// The request in the format of curl's configuration file.
 fn options(url: &str, request: &HttpRequest<'_>) -> String {
     let mut options = vec![
         ("proto", "=http,https".to_owned()),
@@ -30,6 +32,8 @@ fn options(url: &str, request: &HttpRequest<'_>) -> String {
         options.push(("data-raw", body.into()));
     }
 
+    // `globoff` keeps brackets in the URL literal. `include` prints the reply's headers, and the last option leaves out
+    // those of a proxy.
     let mut text = "silent\nshow-error\ngloboff\ninclude\nsuppress-connect-headers\n".to_owned();
     for (name, value) in options {
         text += &format!("{name} = \"{}\"\n", value.replace('\\', "\\\\").replace('"', "\\\""));
@@ -37,20 +41,23 @@ fn options(url: &str, request: &HttpRequest<'_>) -> String {
     text
 }
 
+/// Gives curl its options, and reads the reply.
 fn exchange(mut child: Child, options: &str) -> Result<HttpReply, HttpFault> {
     let (mut input, output) = (child.stdin.take().expect("piped"), child.stdout.take().expect("piped"));
     // If this fails, curl has ended, and says why.
     let _ = input.write_all(options.as_bytes());
     drop(input);
 
-    // Closing the pipe ends a curl that has more to write.
+    // Read one byte more than the limit, to notice a reply that is too large. The pipe is then closed, which ends a
+    // curl that has more to write.
     let mut bytes = Vec::new();
     let read = output.take(REPLY_MAX as u64 + 1).read_to_end(&mut bytes);
     let ended =
         read.and(child.wait_with_output()).map_err(|error| HttpFault::Unreachable(error.to_string()))?;
     let said = String::from_utf8_lossy(&ended.stderr).lines().next().unwrap_or("curl has failed").to_owned();
 
-    // curl(1), "Exit codes".
+    // The codes are from curl(1), "Exit codes". 1 to 4: a bad URL, or something that this curl does not support. 77: no
+    // CA certificates. 28: a timeout. 51 and 60: an untrusted certificate. 52: an empty reply.
     match ended.status.code() {
         _ if bytes.len() > REPLY_MAX => Err(HttpFault::TooLarge),
         Some(0) => parse(&bytes).ok_or(HttpFault::Unreachable("curl printed no HTTP reply".into())),
@@ -63,7 +70,8 @@ fn exchange(mut child: Child, options: &str) -> Result<HttpReply, HttpFault> {
     }
 }
 
-/// Parses curl's output. curl prints the head of HTTP/2 as text too, which a parser for HTTP/1 would refuse.
+/// Parses curl's output: a status line, the headers, an empty line and the body. An HTTP/1 parser cannot be used,
+/// because the status line may say `HTTP/2`.
 fn parse(mut bytes: &[u8]) -> Option<HttpReply> {
     loop {
         let end = bytes.windows(4).position(|window| window == b"\r\n\r\n")?;
@@ -71,6 +79,7 @@ fn parse(mut bytes: &[u8]) -> Option<HttpReply> {
         bytes = &bytes[end + 4..];
 
         let status = head.split_ascii_whitespace().nth(1)?.parse().ok()?;
+        // Interim replies, such as `100 Continue`, come before the real one and are skipped.
         if status >= 200 {
             let fields = head.lines().filter_map(|line| line.split_once(':'));
             let headers = fields.map(|(name, value)| (name.into(), value.into())).collect();

@@ -1,4 +1,5 @@
-//! Sends requests with ureq and rustls.
+//! Sends requests from this process, with the HTTP client ureq and the TLS library rustls. `curl.rs` is the other way
+//! to send them.
 
 use core::time::Duration;
 use std::io::ErrorKind;
@@ -14,14 +15,15 @@ use super::eyeballs::HappyEyeballs;
 use super::{HttpFault, HttpReply, HttpRequest, REPLY_MAX, proxy, trust};
 use crate::dns::environment::Environment;
 
-/// How long an idle connection is kept. A server may close it just as a request is sent. Apache does so after 5 s, and
-/// others later.
+/// How long an idle connection is kept. If the server closed it just as a request is sent, that request would fail. So
+/// this is shorter than the servers' own limits, of which Apache's 5 s is the lowest.
 const IDLE_MAX: Duration = Duration::from_secs(4);
 /// The size of each of a connection's two buffers. ureq's default is 128 KiB.
 const BUFFER_SIZE: usize = 32 << 10;
 /// How many idle connections are kept: one for each thread.
 const CONNECTIONS_MAX: usize = 32;
 
+/// A client for one base URL.
 pub struct Direct<'a> {
     url: &'a str,
     environment: &'a Environment,
@@ -29,10 +31,12 @@ pub struct Direct<'a> {
     agent: OnceLock<Result<Agent, SendFailure>>,
 }
 
+/// Why a request has got no reply.
 #[derive(Clone)]
 pub enum SendFailure {
-    /// No TLS session could be set up.
+    /// No TLS session could be set up. The request was not sent, so the caller may try it with curl.
     Tls(HttpFault),
+    /// Any other failure.
     Fault(HttpFault),
 }
 
@@ -56,7 +60,7 @@ impl<'a> Direct<'a> {
         result.map_err(explain)
     }
 
-    /// The first call chooses the proxy and reads the trust store. It opens no connection.
+    /// The HTTP client. The first call chooses the proxy and reads the trust store, but opens no connection.
     pub fn agent(&self) -> Result<&Agent, SendFailure> {
         self.agent.get_or_init(|| self.new_agent()).as_ref().map_err(SendFailure::clone)
     }
@@ -88,6 +92,7 @@ impl<'a> Direct<'a> {
     }
 }
 
+/// Sends the request, and reads the whole reply within `timeout`.
 fn run(
     agent: &Agent,
     request: http::Result<http::Request<impl AsSendBody>>,
@@ -104,9 +109,11 @@ fn run(
     })
 }
 
+/// Translates an error of ureq.
 fn explain(error: Error) -> SendFailure {
     let fault = match error {
         Error::Rustls(error) => return explain_tls(&error),
+        // An I/O error may wrap an error of rustls.
         Error::Io(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
             Some(error) => return explain_tls(error),
             None if error.kind() == ErrorKind::UnexpectedEof => HttpFault::Closed,
@@ -123,12 +130,14 @@ fn explain(error: Error) -> SendFailure {
     SendFailure::Fault(fault)
 }
 
+/// Translates an error of rustls. It is a [`SendFailure::Tls`] if curl might succeed where rustls has failed.
 fn explain_tls(error: &rustls::Error) -> SendFailure {
     use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
     use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage, PeerIncompatible};
 
     match error {
         InvalidCertificate(why) => SendFailure::Tls(HttpFault::Untrusted(why.to_string())),
+        // The operator only sees this text if the caller has found no curl to try.
         PeerIncompatible(_) | AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion) => {
             SendFailure::Tls(HttpFault::Unreachable(
                 "its TLS version or cipher is too old, and curl is not installed".into(),

@@ -1,5 +1,6 @@
-//! Chooses among a host's addresses as curl does (RFC 8305). ureq would wait for each in turn, and give up at a firewall
-//! that rejects one.
+//! Chooses among a host's addresses as curl does: it connects to them with a short delay between the attempts, and uses
+//! the first that accepts ("Happy Eyeballs", RFC 8305). The HTTP client ureq alone would wait for each address in turn,
+//! and would give up if a firewall rejects one.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -21,10 +22,11 @@ use crate::dns::parallel::lock;
 /// How long each address is tried alone before the next one starts, as in curl.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(200);
 
-/// Puts the address that has connected first before the others. ureq cannot take over that connection, so a host with
-/// several addresses gets one extra connection in each run.
+/// A resolver for ureq that puts the fastest address first. It finds that address by connecting to it. ureq cannot take
+/// over that connection, so a host with several addresses gets one extra connection in each run.
 #[derive(Debug, Default)]
 pub struct HappyEyeballs {
+    /// The ordered addresses of each host and port that was resolved so far.
     by_host: Mutex<BTreeMap<String, Vec<SocketAddr>>>,
 }
 
@@ -42,10 +44,12 @@ impl Resolver for HappyEyeballs {
             let mut addresses = DefaultResolver::default().resolve(uri, config, timeout)?.to_vec();
             alternate(&mut addresses);
 
-            // With a SOCKS proxy, this machine resolves the API's name but must not connect to it.
+            // Only race if this machine connects to the host itself: there is no proxy, or the host is the proxy. With
+            // a SOCKS proxy, this machine also resolves the API's name, but must not connect to it.
             let is_first_hop = config.proxy().is_none_or(|proxy| proxy.uri().authority() == uri.authority());
             if addresses.len() > 1 && is_first_hop {
                 let winner = race(&addresses, deadline)?;
+                // Move the winner to the front, and keep the order of the others.
                 addresses[..=winner].rotate_right(1);
             }
             lock(&self.by_host).insert(host.clone(), addresses);
@@ -67,6 +71,7 @@ fn race(addresses: &[SocketAddr], deadline: Instant) -> Result<usize, Error> {
     let mut last_error = io::Error::from(io::ErrorKind::ConnectionRefused);
 
     while let Some(left) = deadline.checked_duration_since(Instant::now()) {
+        // Start the next attempt, if an address is left.
         match untried.next().map(|(position, &address)| (position, TcpStream::connect(address))) {
             Some((position, Ok(mut stream))) => {
                 poll.registry().register(&mut stream, Token(position), Interest::WRITABLE)?;
@@ -80,6 +85,7 @@ fn race(addresses: &[SocketAddr], deadline: Instant) -> Result<usize, Error> {
             None => {}
         }
 
+        // Wait a moment for one of the attempts to end. A socket becomes writable when it has connected or failed.
         poll.poll(&mut events, Some(left.min(ATTEMPT_DELAY)))?;
         for Token(position) in events.iter().map(|event| event.token()) {
             let Some(stream) = attempts.remove(&position) else { continue };
@@ -92,7 +98,7 @@ fn race(addresses: &[SocketAddr], deadline: Instant) -> Result<usize, Error> {
     Err(Error::Timeout(Timeout::Connect))
 }
 
-/// Lets IPv6 and IPv4 take turns.
+/// Reorders the addresses so that IPv6 and IPv4 alternate. The first address stays first.
 fn alternate(addresses: &mut [SocketAddr]) {
     for at in 1..addresses.len() {
         let was_ipv4 = addresses[at - 1].is_ipv4();

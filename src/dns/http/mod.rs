@@ -1,5 +1,8 @@
-//! Makes one HTTP request. ureq keeps the connection for the next. curl takes its place in a build without TLS, and for
-//! a server whose certificate or cipher rustls does not accept.
+//! The HTTP client of `picored-dns`.
+//!
+//! A request is normally sent from this process (`direct.rs`), which keeps the connection for the next one. The program
+//! curl is used instead in a build without TLS, and for a server whose certificate or cipher the TLS library rustls
+//! does not accept.
 
 mod curl;
 #[cfg(feature = "https")]
@@ -21,6 +24,7 @@ use crate::dns::environment::Environment;
 pub const REPLY_MAX: usize = 4 << 20;
 
 pub struct HttpClient<'a> {
+    /// The base URL, to which each request's path is appended.
     url: &'a str,
     #[cfg(feature = "https")]
     direct: direct::Direct<'a>,
@@ -53,10 +57,15 @@ pub struct HttpReply {
 #[derive(Clone, Debug)]
 pub enum HttpFault {
     TimedOut,
+    /// The server has closed the connection without an answer.
     Closed,
+    /// The reply is larger than [`REPLY_MAX`].
     TooLarge,
+    /// The server's certificate is not trusted, for this reason.
     Untrusted(String),
+    /// Something on this machine is wrong, such as the URL, the proxy or the trust store.
     Setting(String),
+    /// Any other failure to connect, or to get a reply.
     Unreachable(String),
 }
 
@@ -106,7 +115,8 @@ impl HttpReply {
         found.map(|(_, value)| value.trim())
     }
 
-    /// How long the server asks us to wait. It is never zero. No provider is known to give a date.
+    /// How long the server asks us to wait, and at least one second. The header may also have a date, which is ignored,
+    /// because no provider is known to send one.
     pub fn retry_after(&self) -> Option<Duration> {
         let secs = self.header("Retry-After")?.parse::<u32>().ok()?;
         Some(Duration::from_secs(secs.max(1).into()))

@@ -1,8 +1,9 @@
 //! `picored-dns post` sends the request of `etc/handlers/webhook` on a server without curl.
 //!
-//! It reads `POST_URL`, `POST_HEADERS` (one on each line) and `POST_TIMEOUT` (seconds), and the body from standard input.
-//! It prints the reply's body or an error, and then three lines: Retry-After, a redirect's server, and the status. That
-//! output and the exit codes are curl's, so the script has one set of rules for both programs.
+//! It reads `POST_URL`, `POST_HEADERS` (one on each line) and `POST_TIMEOUT` (seconds), and the body from standard
+//! input. It prints the reply's body or an error, and then three lines: the header Retry-After, the server to which the
+//! reply redirects, and the HTTP status. The script gets the same output and the same exit codes from curl, so the
+//! script has one set of rules for both programs.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -26,12 +27,14 @@ enum CurlCode {
     NoTrustStore = 77,
 }
 
+/// The exit code and the message of a failure.
 struct PostError(CurlCode, String);
 
 /// Runs `picored-dns post`, and returns its exit code.
 pub fn main() -> u8 {
     let (text, code) = match post(&Environment::of_process()) {
         Ok(reply) => (reply.as_ref().map(describe).unwrap_or_default(), exit::DONE),
+        // As with curl, the status is 000 if there is no reply.
         Err(PostError(code, why)) => (format!("{why}\n\n\n000"), code as u8),
     };
     let _ = io::stdout().write_all(text.as_bytes());
@@ -48,6 +51,7 @@ fn post(environment: &Environment) -> Result<Option<HttpReply>, PostError> {
         setting("POST_TIMEOUT").parse().map_err(|_| bad_argument("POST_TIMEOUT is not a number"))?;
 
     let client = Direct::new(&url.origin, environment);
+    // This chooses the proxy and reads the trust store, so that a dry run checks both.
     client.agent().map_err(explain)?;
     if environment.is_on("PICORED_DRY_RUN") {
         return Ok(None);
@@ -64,7 +68,8 @@ fn post(environment: &Environment) -> Result<Option<HttpReply>, PostError> {
     client.send(&request).map(Some).map_err(explain)
 }
 
-/// The request's headers. A header replaces an earlier one of the same name. As in curl, an empty one is not sent.
+/// The request's headers: the URL's login, and then `lines`. A header replaces an earlier one of the same name. As in
+/// curl, an empty one is not sent.
 fn headers(url: &Url<'_>, lines: &str) -> Result<BTreeMap<String, String>, PostError> {
     let mut headers = BTreeMap::new();
     if let Some(login) = url.login {
@@ -72,6 +77,7 @@ fn headers(url: &Url<'_>, lines: &str) -> Result<BTreeMap<String, String>, PostE
     }
     for (name, value) in lines.lines().filter_map(|line| line.split_once(':')) {
         let name: HeaderName =
+            // The operator knows `POST_HEADERS` by the script's setting, so the message names that.
             name.parse().map_err(|_| bad_argument("WEBHOOK_HEADER has an invalid name"))?;
         headers.insert(name.to_string(), value.trim().into());
     }
@@ -79,6 +85,7 @@ fn headers(url: &Url<'_>, lines: &str) -> Result<BTreeMap<String, String>, PostE
     Ok(headers)
 }
 
+/// The output for a reply: its body and the three lines.
 fn describe(reply: &HttpReply) -> String {
     let body = String::from_utf8_lossy(&reply.body);
     let wait = reply.header("Retry-After").unwrap_or_default();
@@ -90,13 +97,14 @@ fn bad_argument(why: &str) -> PostError {
     PostError(CurlCode::BadArgument, why.into())
 }
 
+/// Gives a failure the exit code that curl would use.
 fn explain(failure: SendFailure) -> PostError {
     let is_tls = matches!(failure, SendFailure::Tls(_));
     let (SendFailure::Tls(fault) | SendFailure::Fault(fault)) = failure;
     let no_answer = |why| PostError(CurlCode::NoAnswer, why);
     match fault {
         HttpFault::Setting(why) if is_tls => PostError(CurlCode::NoTrustStore, why),
-        // The URL and the headers have been checked already.
+        // The URL and the headers have been checked already, so the only setting that can be wrong here is the proxy.
         HttpFault::Setting(why) => PostError(CurlCode::BadProxy, why),
         HttpFault::Untrusted(why) => PostError(CurlCode::Untrusted, why),
         HttpFault::Unreachable(why) => no_answer(why),
@@ -107,8 +115,9 @@ fn explain(failure: SendFailure) -> PostError {
 }
 
 struct Url<'a> {
-    /// The scheme, host and port. Only this part may be shown.
+    /// The scheme, host and port. Only this part may be shown, because the rest of a webhook's URL is often a secret.
     origin: String,
+    /// The `user:password` before the host, if there is one.
     login: Option<&'a str>,
     /// The path, with the query.
     path: String,
@@ -125,8 +134,8 @@ impl<'a> Url<'a> {
         let path = format!("/{}", path.strip_prefix('/').unwrap_or(path));
 
         let uri: Uri = format!("{origin}{path}").parse().ok()?;
-        // Without a port, `server` must be just the host. Otherwise it has an invalid port, which ureq would replace by the
-        // default.
+        // If no port was recognized, `server` must be just the host. Otherwise it has an invalid port, which the HTTP
+        // client would silently replace by the default.
         let has_valid_port = uri.port().is_some() || uri.host() == Some(server);
         if has_valid_port { Some(Self { origin, login, path }) } else { None }
     }

@@ -1,5 +1,5 @@
-//! Chooses the proxy as curl does (curl(1), "Environment"). ureq's own rules differ: it prefers `ALL_PROXY`, and uses
-//! `https_proxy` for plain HTTP too.
+//! Chooses the proxy as curl does (curl(1), "Environment"). The rules of ureq, the HTTP client, are not used because
+//! they differ: it prefers `ALL_PROXY`, and uses `https_proxy` for plain HTTP too.
 
 use core::net::IpAddr;
 
@@ -14,6 +14,7 @@ const DEFAULT_PORT: u16 = 1080;
 
 /// The proxy for `url`, if any. The error does not show the variable's value, because it may hold a password.
 pub fn for_url(url: &str, environment: &Environment) -> Result<Option<Proxy>, String> {
+    // The variables for the URL's scheme come first. curl ignores `HTTP_PROXY` in upper case.
     let own: &[&str] =
         if url.starts_with("https:") { &["https_proxy", "HTTPS_PROXY"] } else { &["http_proxy"] };
     let mut variables = own.iter().chain(&["all_proxy", "ALL_PROXY"]);
@@ -30,6 +31,7 @@ pub fn for_url(url: &str, environment: &Environment) -> Result<Option<Proxy>, St
         .ok_or_else(|| format!("{variable} must be a URL such as http://proxy.example.net:3128"))
 }
 
+/// Parses a proxy's URL. An HTTP proxy without a port gets [`DEFAULT_PORT`].
 fn parse(value: &str) -> Option<Proxy> {
     let proxy = Proxy::new(value).ok()?;
     let uri: &Uri = proxy.uri();
@@ -39,6 +41,8 @@ fn parse(value: &str) -> Option<Proxy> {
     Proxy::new(&format!("http://{}:{DEFAULT_PORT}", uri.authority()?)).ok()
 }
 
+/// Whether `exceptions`, the value of `no_proxy`, covers `host`. An IP address is compared with the networks in the
+/// list, and a name with the domains.
 fn is_excepted(host: &str, exceptions: &str) -> bool {
     let mut entries = exceptions.split([',', ' ']).filter(|entry| !entry.is_empty());
     match host.parse() {
@@ -53,7 +57,8 @@ fn is_excepted(host: &str, exceptions: &str) -> bool {
     }
 }
 
-/// Whether `address` is in `network`, which is an address with or without the length of its prefix.
+/// Whether `address` is in `network`, which is an address with or without the length of its prefix. `None` if `network`
+/// is invalid or of the other family.
 fn is_in_network(address: IpAddr, network: &str) -> Option<bool> {
     let (base, length) = network.split_once('/').unwrap_or((network, "128"));
     // The number of leading bits that both addresses share.
@@ -62,6 +67,8 @@ fn is_in_network(address: IpAddr, network: &str) -> Option<bool> {
         (IpAddr::V6(address), IpAddr::V6(base)) => (address.to_bits() ^ base.to_bits()).leading_zeros(),
         _ => return None,
     };
+    // An equal address always matches. That also covers an IPv4 address without a length, which has fewer than 128
+    // bits.
     Some(base.parse() == Ok(address) || common >= length.parse().ok()?)
 }
 

@@ -1,4 +1,5 @@
-//! Reads the trust store. The same variables as in curl select a different one.
+//! Reads the *trust store*, the certificates of the authorities that TLS trusts. As in curl, the variables
+//! `CURL_CA_BUNDLE`, `SSL_CERT_FILE` and `SSL_CERT_DIR` can name other certificates than the system's.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,9 +15,11 @@ const FILE_MAX: usize = 4 << 20;
 /// How many files are read from `SSL_CERT_DIR`. Debian has about 300 entries.
 const FILES_MAX: usize = 2_000;
 
+/// The trusted certificates. The error is a message for the operator.
 pub fn roots(environment: &Environment) -> Result<Vec<Certificate<'static>>, String> {
     let mut roots = Vec::new();
 
+    // Read one bundle: the file that a variable names, or else the first of the usual system files that can be read.
     let named =
         ["CURL_CA_BUNDLE", "SSL_CERT_FILE"].into_iter().find_map(|name| Some((name, environment.get(name)?)));
     if let Some((variable, path)) = named {
@@ -25,6 +28,7 @@ pub fn roots(environment: &Environment) -> Result<Vec<Certificate<'static>>, Str
         roots = system;
     }
 
+    // `SSL_CERT_DIR` adds to the bundle, unless `CURL_CA_BUNDLE` is set.
     if environment.get("CURL_CA_BUNDLE").is_none() {
         for file in files_in(environment.get("SSL_CERT_DIR").unwrap_or_default()) {
             roots.extend(read(&file).unwrap_or_default());
@@ -44,6 +48,7 @@ fn files_in(folders: &str) -> Vec<PathBuf> {
     entries.map(|entry| entry.path()).filter(|path| path.is_file()).take(FILES_MAX).collect()
 }
 
+/// The certificates in a PEM file, up to its first invalid entry.
 fn read(path: &Path) -> std::io::Result<Vec<Certificate<'static>>> {
     let mut certificates = Vec::new();
     for item in parse_pem(&head_of(path, FILE_MAX)?).map_while(Result::ok) {

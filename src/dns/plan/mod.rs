@@ -13,6 +13,7 @@ use crate::dns::records::{Record, RecordData, Set, ancestors, words};
 pub use steps::{RecordStep, SetStep, WriteStep};
 pub use wanted::{Ttl, WantedRecords};
 
+/// What has to change in one zone.
 #[derive(Debug, Default)]
 pub struct WritePlan {
     pub changes: Vec<SetDifference>,
@@ -24,7 +25,9 @@ pub struct WritePlan {
 #[derive(Debug)]
 pub struct SetDifference {
     pub set: Set,
+    /// The records that the set has now.
     pub current: Vec<Record>,
+    /// The addresses that it should have. If there are none, the set is to be deleted.
     wanted: Vec<IpAddr>,
     /// The TTL to set. `None` if the records' TTL can stay.
     new_ttl: Option<u32>,
@@ -38,8 +41,8 @@ pub enum NameObstacle {
     Delegated { name: String, zone: String },
 }
 
-/// Compares the `records` of `names` with what is wanted. `records` must include those of the names between each name
-/// and the zone.
+/// Compares the `records` of `names` with what is wanted. `records` must also include those of each name's parents
+/// within the zone, such as `b.example.com` for `a.b.example.com`, because an NS record there delegates the name.
 pub fn plan(zone: &str, names: &[String], records: &[Record], wanted: &WantedRecords) -> Result<WritePlan> {
     let mut plan = WritePlan::default();
 
@@ -59,6 +62,7 @@ pub fn plan(zone: &str, names: &[String], records: &[Record], wanted: &WantedRec
     Ok(plan)
 }
 
+/// Why `name` cannot have addresses in `zone`, if it cannot.
 fn obstacle(zone: &str, name: &str, records: &[Record]) -> Option<NameObstacle> {
     if let Some(target) = alias_of(name, records) {
         return Some(NameObstacle::Alias { name: name.into(), target: target.into() });
@@ -78,8 +82,8 @@ pub fn alias_of<'a>(name: &str, records: &'a [Record]) -> Option<&'a str> {
     })
 }
 
-/// Refuses to replace public addresses with only private ones, which is all that a server behind a NAT knows. If the
-/// name already has a private address, the operator evidently wants that.
+/// Refuses to replace public addresses with only private ones. That happens by mistake when servers behind a NAT know
+/// only their private addresses. If the name already has a private address, the operator evidently wants that.
 fn refuse_private(change: &SetDifference, wanted: &WantedRecords) -> Result<()> {
     // If the whole set is to be deleted, visitors are left with the addresses of the other family.
     let remaining = if change.wanted.is_empty() { &wanted.addresses } else { &change.wanted };
@@ -107,7 +111,8 @@ fn is_private(address: IpAddr) -> bool {
 impl SetDifference {
     fn of(set: Set, records: &[Record], wanted: &WantedRecords) -> Self {
         let current: Vec<Record> = records.iter().filter(|record| record.is_in(&set)).cloned().collect();
-        // Visitors of a proxied name get the proxy's TTL.
+        // If the name is behind the provider's proxy, as at Cloudflare, visitors get the proxy's TTL, so that of the
+        // records does not matter.
         let is_proxied = records.iter().any(|record| record.name == set.name && record.is_proxied);
         let has_wrong_ttl = !is_proxied && !current.iter().all(|record| wanted.ttl.keeps(record));
         Self {
@@ -122,15 +127,18 @@ impl SetDifference {
         self.current.iter().filter_map(Record::address).collect()
     }
 
+    /// The wanted addresses that the set lacks.
     fn missing(&self) -> Vec<IpAddr> {
         let current = self.current_addresses();
         self.wanted.iter().copied().filter(|address| !current.contains(address)).collect()
     }
 
+    /// Whether the record's address is still wanted.
     fn stays(&self, record: &Record) -> bool {
         record.address().is_some_and(|address| self.wanted.contains(&address))
     }
 
+    /// Whether an address has to be added or removed, and not only the TTL changed.
     pub fn moves_addresses(&self) -> bool {
         !self.missing().is_empty() || !self.current.iter().all(|record| self.stays(record))
     }

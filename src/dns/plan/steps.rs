@@ -13,6 +13,7 @@ use crate::dns::records::{Record, Set};
 /// One write.
 pub trait WriteStep {
     /// Whether the write is safe now. An address may only be removed from a name that already has a wanted one.
+    /// `records` is the zone as this run knows it, with the earlier steps applied.
     fn is_allowed(&self, records: &[Record], wanted: &WantedRecords) -> bool;
     /// Makes the same change in `records`, which is this run's picture of the zone.
     fn apply(&self, records: &mut Vec<Record>);
@@ -56,6 +57,7 @@ impl WritePlan {
                 if !change.stays(record) {
                     removals.push(RecordStep::Remove(record.clone()));
                 } else if change.new_ttl.is_some() && !ttl.keeps(record) {
+                    // The address stays, but this record's TTL is not among the acceptable ones.
                     ttls.push(RecordStep::SetTtl(record.clone(), ttl.secs));
                 }
             }
@@ -85,6 +87,7 @@ impl WritePlan {
 impl WriteStep for RecordStep {
     fn is_allowed(&self, records: &[Record], wanted: &WantedRecords) -> bool {
         let Self::Remove(record) = self else { return true };
+        // The record must still exist, because an earlier step may have removed it.
         records.iter().any(|other| other.is_same(record))
             && wanted.may_remove_from(&record.name, record.family(), records)
     }

@@ -12,16 +12,17 @@ use crate::dns::records::{Family, Record};
 pub struct WantedRecords {
     /// The addresses, sorted. The list is empty only with `DNS_ALLOW_EMPTY`.
     pub addresses: Vec<IpAddr>,
-    /// The types that are managed.
+    /// The types of record that the handler manages. Records of another type are left alone.
     pub families: Vec<Family>,
     pub ttl: Ttl,
     /// The setting `DNS_PRIVATE`: private addresses may replace public ones.
     pub allows_private: bool,
 }
 
-/// The TTL for new records, and for those whose own is not in `kept`.
+/// The rule for TTLs.
 #[derive(Clone, Debug)]
 pub struct Ttl {
+    /// The TTL for new records, and for existing records whose TTL is outside `kept`.
     pub secs: u32,
     /// The TTLs that an existing record may keep.
     pub kept: RangeInclusive<u32>,
@@ -32,6 +33,7 @@ impl WantedRecords {
         self.addresses.iter().copied().filter(|&address| Family::of(address) == family).collect()
     }
 
+    /// Whether the record's address is wanted.
     pub fn has(&self, record: &Record) -> bool {
         record.address().is_some_and(|address| self.addresses.contains(&address))
     }
@@ -54,6 +56,7 @@ impl WantedRecords {
 }
 
 impl Ttl {
+    /// Whether the record may keep its TTL.
     pub fn keeps(&self, record: &Record) -> bool {
         record.ttl.is_some_and(|ttl| self.kept.contains(&ttl))
     }

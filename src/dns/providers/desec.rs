@@ -1,6 +1,7 @@
 //! The deSEC API (desec-stack, docs/dns/rrsets.rst).
 //!
-//! It reads the whole zone and sends all changes in one write, because the limits are too low for a request for each name.
+//! The adapter reads the whole zone and sends all changes in one write, because deSEC's rate limits are too low for a
+//! request for each name. A *set* is all records of one name and type.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,8 @@ pub const PROFILE: Profile = Profile {
     zone_advice: "Is the zone in the account of DESEC_API_TOKEN?",
     default_ttl: 3_600,
     ttl_range: 1..=86_400,
-    // Its dynDNS service gives records a TTL below the minimum of the API.
+    // deSEC's dynDNS service gives records a TTL below the minimum that the API accepts. If a run raised that TTL, the
+    // API would refuse to set it back.
     existing_ttl: ExistingTtl::KeptBelowDefault,
     timeout_secs: 20,
     lookup: Lookup::ByList,
@@ -41,7 +43,8 @@ pub const PROFILE: Profile = Profile {
     has_proxy: false,
 };
 
-/// The fields that deSEC checks before the permission, as [`reasons`] names them.
+/// The fields that deSEC validates before it checks the token's permission. They are spelled as the prefixes that
+/// [`reasons`] gives to their messages.
 const CHECKED_FIRST: [&str; 2] = ["DNS_TTL: ", "subname: "];
 
 struct Desec<'a>(&'a Api<'a>);
@@ -63,6 +66,7 @@ struct RecordSet {
 /// A set to write. A set without records is deleted.
 #[derive(Serialize)]
 struct NewSet {
+    /// The name without the zone, such as `www`. It is empty for the zone itself.
     subname: String,
     #[serde(rename = "type")]
     kind: &'static str,
@@ -72,6 +76,7 @@ struct NewSet {
     records: Vec<String>,
 }
 
+/// The body of a refusal.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Errors {
@@ -86,6 +91,7 @@ pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Bo
     Ok(Box::new(Desec(api)))
 }
 
+/// The messages in the body of a refusal, each prefixed with the field that it is about.
 fn reasons(body: &[u8]) -> serde_json::Result<Vec<String>> {
     let sets = match serde_json::from_slice(body)? {
         Errors::BySet(sets) => sets,
@@ -101,7 +107,8 @@ fn reasons(body: &[u8]) -> serde_json::Result<Vec<String>> {
         };
         reasons.extend(messages.iter().map(|message| format!("{prefix}{message}")));
     }
-    // Only the first few are kept, and these decide a dry run.
+    // The caller keeps only the first few reasons, and `is_about_value` reads only the first. So those about the fields
+    // in `CHECKED_FIRST` go to the front.
     reasons.sort_by_key(|reason| !is_checked_first(reason));
     Ok(reasons)
 }
@@ -150,8 +157,10 @@ impl Provider for Desec<'_> {
         Ok(())
     }
 
-    /// A token can be limited to some names and types, so this writes the real ones, with a value that deSEC must refuse.
-    /// It checks the TTL first, then the permission, then the value (RRsetSerializer in serializers/records.py).
+    /// Tests the token without changing anything. A token can be limited to some names and types, so this tries to
+    /// write the real sets, but with an invalid address. deSEC checks the TTL first, then the permission, and then the
+    /// value (RRsetSerializer in its serializers/records.py). So a complaint about the value proves that the token may
+    /// write.
     fn test_token(&self, update: &Update<'_>) -> Result<String> {
         let mut sets = Vec::new();
         for name in &update.names {
@@ -181,8 +190,8 @@ impl Provider for Desec<'_> {
 }
 
 impl Desec<'_> {
-    /// Reads all pages of a list. It takes only the cursor from each link, so that the token goes to no address but
-    /// `DESEC_URL`.
+    /// Reads all pages of a list. `what` names the items in the error about a list that is too long. It takes only the
+    /// cursor from each link, so that the token goes to no address but `DESEC_URL`.
     fn list<T: DeserializeOwned>(&self, path: &str, what: &str) -> Result<Vec<T>> {
         let mut cursor = String::new();
 
@@ -197,19 +206,23 @@ impl Desec<'_> {
     }
 }
 
-/// The TTL that a real run would send. A set that no run would write gets one that is always allowed.
+/// The TTL to send with `set` in the test of the token. It is the one that a real run would send, so that a TTL that
+/// deSEC refuses fails the test too.
 fn ttl_to_test(update: &Update<'_>, set: &Set) -> Option<u32> {
     let wanted = update.task.wanted;
     let is_wanted = !wanted.of_family(set.family).is_empty();
 
     match update.records.iter().find(|record| record.is_in(set)) {
+        // No run would create this set. But a new set needs a TTL, so send the highest, which is always allowed.
         None if !is_wanted => Some(*PROFILE.ttl_range.end()),
+        // The set exists, and a real run would leave its TTL alone.
         Some(record) if !is_wanted || wanted.ttl.keeps(record) => None,
         _ => Some(wanted.ttl.secs),
     }
 }
 
 fn new_set(zone: &Zone, set: &Set, ttl: Option<u32>, records: Vec<String>) -> NewSet {
+    // `relative` gives `@` for the zone itself.
     let subname = zone.relative(&set.name).replace('@', "");
     NewSet { subname, kind: set.family.as_str(), ttl, records }
 }

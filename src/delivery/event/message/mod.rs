@@ -40,21 +40,27 @@ use urgency::Urgency;
 
 /// What one run reports.
 pub struct AlertMessage<'a> {
+    /// The handler's settings.
     config: &'a Config,
     world: &'a World<'a>,
     publication: Publication<'a>,
+    /// The outages that are open now.
     outages: &'a Outages,
     log: &'a AlertLog,
     batch: &'a Batch,
-    /// The last wanted event of each subject, the most urgent first.
+    /// The batch's last event about each subject, the most urgent first. Events that the handler does not want are left
+    /// out.
     latest: Vec<&'a Item>,
     naming: SiteNaming,
 }
 
-/// How a sentence names its sites. A subject line uses domains, because the app is `web` in every cluster.
+/// How a sentence names its sites. The body uses the apps' names. A subject line uses domains, because many clusters
+/// call their app `web`, and the reader could not tell them apart.
 #[derive(Clone, Copy, PartialEq)]
 enum SiteNaming {
+    /// The names of the apps, such as `web`.
     Apps,
+    /// Each site's domain, such as `example.com`.
     Domains,
     /// The first domain and the number of the others, such as `example.com +63`.
     FirstDomain,
@@ -62,8 +68,9 @@ enum SiteNaming {
     ShortDomain,
 }
 
-/// How much a sentence says, from most to least. The summary takes the first that fits. `All` has the cause and the effect
-/// on the site, such as how many servers are left. `Cause` leaves out that effect, and `Fact` also the cause.
+/// How much a sentence says, from most to least. The subject line uses the first level with which it fits. `All` has
+/// the cause and the effect on the site, such as how many servers are left. `Cause` leaves out that effect, and `Fact`
+/// also the cause.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum Detail {
     All,
@@ -101,12 +108,15 @@ impl<'a> AlertMessage<'a> {
         }
     }
 
-    /// The event that the usual variables describe.
+    /// The most urgent event. `PICORED_EVENT`, `PICORED_NODE` and the other variables about a single event describe
+    /// this one.
     pub fn main_item(&self) -> &'a Item {
         self.latest[0]
     }
 
+    /// The variables that only `event` handlers get.
     pub fn variables(&self) -> Variables {
+        // `is_over` is set if a later event, such as the recovery, has already replaced this one.
         let Item { event, is_over, .. } = self.main_item();
         let is_grouped = self.config.group.is_some();
 
@@ -149,8 +159,9 @@ impl<'a> AlertMessage<'a> {
         self.latest.iter().copied().filter(|item| !self.is_implied(&item.event)).collect()
     }
 
-    /// Whether another event of this message makes a sentence about `event` redundant. "Down as planned" implies the
-    /// server's maintenance, and an app that is back implies its server's return.
+    /// Whether another event of this message makes a sentence about `event` redundant. If the message says that a
+    /// server is down, it need not say that the server's apps are in maintenance. If it says that an app is back, it
+    /// need not say that the app's server has joined.
     fn is_implied(&self, event: &Occurrence) -> bool {
         let implied_by = match event.kind {
             EventKind::AppMaint => EventKind::NodeFailed,
@@ -160,7 +171,8 @@ impl<'a> AlertMessage<'a> {
         self.latest.iter().any(|other| other.event.kind == implied_by && other.event.node == event.node)
     }
 
-    /// The alarm that `recovery` ends, if the recipients hear of its outage only now.
+    /// The alarm that `recovery` ends, if both are in this batch and no earlier message has delivered the alarm. The
+    /// recipients then hear of the outage for the first time, although it is over.
     fn unreported_alarm(&self, recovery: &Occurrence) -> Option<&'a Occurrence> {
         if recovery.is_alarm() || self.log.open_alarms(recovery).any(SentAlert::is_confirmed) {
             return None;
@@ -169,6 +181,7 @@ impl<'a> AlertMessage<'a> {
         events.find(|event| event.is_alarm() && event.has_subject_of(recovery))
     }
 
+    /// How long the event's outage has lasted, up to its end or up to now. `None` if its start is unknown.
     fn outage_secs(&self, event: &Occurrence) -> Option<u64> {
         let outage = event.dated_outage()?;
         Some(outage.ended.unwrap_or(self.world.unix_now).saturating_sub(outage.since))
@@ -184,10 +197,12 @@ impl<'a> AlertMessage<'a> {
     }
 }
 
+/// A number as the value of a variable. `None` becomes the empty string.
 fn number(value: Option<u64>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
 }
 
+/// `1` or `0`.
 fn flag(is_set: bool) -> String {
     u8::from(is_set).to_string()
 }

@@ -1,8 +1,8 @@
 //! What the recipient of a message should do next.
 //!
-//! `latest` has the message's last event about each subject. One is *firing* if it is an alarm whose outage still lasts,
-//! and *planned* if a maintenance explains it. DNS has *followed* an event once the failed server is out, or the recovered
-//! one is in.
+//! `latest` has the message's last event about each subject. One is *firing* if it is an alarm whose outage still
+//! lasts, and *planned* if a maintenance explains it. `is_over` means that a later event has replaced it. DNS has
+//! *followed* an event once the failed server is out, or the recovered one is in.
 
 use super::AlertMessage;
 use crate::delivery::inputs::event_kind::EventKind;
@@ -10,6 +10,7 @@ use crate::delivery::inputs::occurrence::Occurrence;
 use crate::text::visible;
 use crate::view;
 
+/// The first step if DNS has not followed an event.
 const ASK_WHY: &str = "Run `picored why` to see why DNS has not followed.";
 
 impl AlertMessage<'_> {
@@ -34,6 +35,8 @@ impl AlertMessage<'_> {
 
     /// Whether DNS has not followed `event` although the message has waited for it. Only a message with `group` waits.
     fn is_behind(&self, event: &Occurrence) -> bool {
+        // A server `lags` if DNS has not followed its state. One that `still_serves` has lost only its picored, and
+        // stays in DNS on purpose.
         let servers = self.publication.servers(self.config, event);
         self.config.group.is_some() && servers.iter().any(|server| server.lags() && !server.still_serves())
     }
@@ -41,6 +44,7 @@ impl AlertMessage<'_> {
     /// The advice for an alarm, with the placeholders `{node}` and `{app}`.
     fn step(&self, alarm: &Occurrence) -> &'static str {
         match alarm.kind {
+            // The servers answer, but their page lacks the text that the check expects.
             EventKind::SiteDown if alarm.is_missing_text() => {
                 "Look at the page. If it is fine, correct the check on all servers."
             }
@@ -60,6 +64,7 @@ impl AlertMessage<'_> {
             EventKind::PacketLoss => "Confirm the loss with `mtr`, and report it to the provider of {node}.",
             EventKind::DiskFailing => "Run `df` on {node}, and free some space or repair the disk.",
             EventKind::NoQuorum => "Run `picored ping` on {node} to see which servers it cannot reach.",
+            // The site's names have DNS records that no handler updates.
             EventKind::HandlerFailing if alarm.is_about_unmanaged_records() => {
                 "Correct the DNS records or the configuration, and then run `picored sync`."
             }
@@ -79,10 +84,13 @@ impl AlertMessage<'_> {
         }
     }
 
+    /// The advice for `node-failed`, which depends on what is still heard of the server.
     fn step_for_failed_node(&self, alarm: &Occurrence) -> &'static str {
+        // The node's packets come from another address than the one that the cluster knows.
         if self.world.member(&alarm.node).and_then(view::new_address).is_some() {
             return "Correct the address of {node} in \"nodes\", and run `picored install` on all servers.";
         }
+        // The server's site still answers, so only its picored has failed.
         if self.publication.servers(self.config, alarm).iter().any(|server| server.still_serves()) {
             return "Start picored on {node}. If it is running, `picored ping {node}` shows what is blocked.";
         }

@@ -9,12 +9,14 @@ use crate::text::shortened;
 pub(super) const CAUSE_MAX: usize = 90;
 
 impl Detail {
-    /// `text` in brackets, unless only the fact is wanted.
+    /// `text` in brackets. It is empty at the levels `Fact` and `Least`, which leave out causes.
     pub(super) fn aside(self, text: &str) -> String {
         if self >= Self::Fact { String::new() } else { format!(" ({text})") }
     }
 }
 
+/// The event's cause, cut to [`CAUSE_MAX`] and without the count of failed checks: `3/3 failed: HTTP 502` becomes `HTTP
+/// 502`.
 pub(super) fn short_cause(event: &Occurrence) -> String {
     shortened(without_count(event.why()), CAUSE_MAX).into()
 }
@@ -26,7 +28,8 @@ pub(super) fn duration_phrase(preposition: &str, secs: Option<u64>) -> String {
 
 /// A length of time as one would say it.
 pub(super) fn spoken(secs: u64) -> String {
-    // Hours and days are rounded to the nearest, by adding half a unit.
+    // Each unit is used from two of it on: 2 minutes, 2 hours, 2 days. Hours and days are rounded to the nearest, by
+    // adding half a unit.
     match secs {
         0..120 => format!("{secs} s"),
         120..7_200 => format!("{} min", secs / 60),

@@ -17,11 +17,13 @@ impl AlertMessage<'_> {
         parts.join("; ")
     }
 
-    /// The published servers, with equal apps together, such as `blog, shop and 62 more: fra1 par1`.
+    /// Like `published_by_app`, but apps with the same servers share one entry, such as `blog, shop and 62 more: fra1
+    /// par1`.
     pub(super) fn published_by_set(&self) -> String {
         let mut groups = Vec::new();
         for app in self.publication.apps(self.config) {
             let servers = self.published(app);
+            // The text about the servers is both the key by which apps are grouped, and the group's text.
             alike::add(&mut groups, &servers, &app.name, &servers);
         }
 
@@ -31,6 +33,7 @@ impl AlertMessage<'_> {
 
     /// The published servers of one app, such as `fra1 par1 (down, to be removed), not yet nyc1`.
     fn published(&self, app: &AppDecision) -> String {
+        // `sets_of` has the published set of each of the app's handlers, as far as it is known.
         let nodes =
             sorted_set(self.publication.sets_of(app).flatten().map(|address| &*address.node).collect());
 
@@ -42,6 +45,7 @@ impl AlertMessage<'_> {
             nodes.iter().map(|node| self.published_server(app, node)).collect::<Vec<_>>().join(" ")
         };
 
+        // Add the healthy servers that are in the desired set, but that no handler has published yet.
         let healthy =
             app.instances.iter().filter(|server| app.status(server).is_fit).map(|server| &*server.node);
         let coming: Vec<&str> =
@@ -52,6 +56,8 @@ impl AlertMessage<'_> {
         text
     }
 
+    /// A published server's name, with what is wrong with it in brackets. Addresses without a node are the configured
+    /// fallback addresses.
     fn published_server(&self, app: &AppDecision, node: &str) -> String {
         if node.is_empty() {
             return "the fallback addresses".into();

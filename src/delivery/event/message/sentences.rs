@@ -15,7 +15,8 @@ use crate::delivery::inputs::occurrence::Occurrence;
 use crate::text::{alike, shortened, visible};
 use crate::view;
 
-/// Every subject line has this much room for the names of its sites.
+/// The room, in bytes, that a subject line always grants to the names of its sites. A longer list may be abbreviated to
+/// the first name and a count, such as `example.com +63`.
 const NAMES_WIDTH: usize = 16;
 
 impl AlertMessage<'_> {
@@ -25,17 +26,20 @@ impl AlertMessage<'_> {
         for item in items.iter().filter(|item| !item.event.kind.is_about_site()) {
             self.add_sentences(&mut groups, item, detail);
         }
+        // Replace each app's name by what this message calls its site, which may be a domain.
         for app in groups.iter_mut().flat_map(|group| &mut group.names) {
             *app = self.title(app);
         }
         groups.into_iter().map(|group| visible(&with_apps(group, self.naming)).into()).collect()
     }
 
-    /// One sentence for each published app that the event concerns, or else a single one.
+    /// Adds the event's sentences to `groups`: one for each published app that the event concerns, or else a single
+    /// one. `alike::add` takes a key, an app's name and a sentence, and puts sentences with equal keys into one group.
     fn add_sentences(&self, groups: &mut Vec<alike::Group>, item: &Item, detail: Detail) {
         let event = &item.event;
 
-        // The other server was running all the time, and this node could not reach it.
+        // `was_cut` means that the other server was running all the time, and this node was only cut off from it. The
+        // sentence names no app.
         if event.outage.as_ref().is_some_and(|outage| outage.was_cut) {
             let after = duration_phrase("after", self.outage_secs(event));
             let text = format!("{} can reach {} again{after}", self.world.node, event.node);
@@ -44,6 +48,8 @@ impl AlertMessage<'_> {
         }
 
         let servers = self.publication.servers(self.config, event);
+        // The sentence says nothing about DNS if a later event has replaced this one, or if the event concerns no
+        // published app.
         if item.is_over || servers.is_empty() {
             let is_past = item.is_over && event.is_alarm();
             let text = if is_past { self.past_state(event, detail) } else { self.state(event, detail) };
@@ -53,6 +59,8 @@ impl AlertMessage<'_> {
 
         for server in &servers {
             let text = self.state_and_dns(event, server, detail);
+            // With many apps, sentences are also merged if their causes differ only in names, so that the message stays
+            // short.
             let groups_loosely = self.world.has_many_apps() && !server.still_serves();
             let key = if groups_loosely { &self.loose_key(event, server, detail) } else { &text };
             alike::add(groups, key, &server.app.name, &text);
@@ -63,6 +71,7 @@ impl AlertMessage<'_> {
     fn state_and_dns(&self, event: &Occurrence, server: &PublishedServer<'_>, detail: Detail) -> String {
         if server.still_serves() && !event.is_planned() {
             let new_address = self.world.member(&event.node).and_then(view::new_address);
+            // The node's packets come from a new address, and its old address is no longer among those to publish.
             if let Some(new) = new_address
                 && server.instance.has_moved()
             {
@@ -76,7 +85,9 @@ impl AlertMessage<'_> {
         self.state(event, detail) + &dns_outcome(event, server, detail)
     }
 
-    /// A key for sentences that say the same, although their causes and obstacles name the site or its handler.
+    /// A key that is equal for sentences that differ only in the name of the site or its handler. Causes and obstacles
+    /// often contain such names. So the key has the sentence without them (`Detail::Fact`), plus their `pattern`, which
+    /// is their wording without names and numbers.
     fn loose_key(&self, event: &Occurrence, server: &PublishedServer<'_>, detail: Detail) -> String {
         let app = &server.app.name;
         let state = self.state(event, Detail::Fact) + &self.pattern(app, event.why());
@@ -89,7 +100,7 @@ impl AlertMessage<'_> {
     }
 }
 
-/// Puts the names of its apps before a sentence.
+/// Puts the names of the group's apps before its sentence, as in `api, web: par1 is down`.
 fn with_apps(group: alike::Group, naming: SiteNaming) -> String {
     let mut apps = sorted_set(group.names);
     apps.retain(|app| !app.is_empty());

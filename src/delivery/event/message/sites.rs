@@ -17,6 +17,7 @@ use crate::text::alike;
 /// The sites that share one sentence.
 pub(super) struct Headline<'a> {
     news: News,
+    /// One event for each site. There is at least one.
     events: Vec<&'a Occurrence>,
 }
 
@@ -33,18 +34,22 @@ enum News {
     WasDown,
     WasOverloaded,
     Recovered,
+    /// This node's configuration no longer has the app.
     Removed,
 }
 
 impl<'a> AlertMessage<'a> {
-    /// The headlines of the message. A site that is still down heads every message about its servers, so that no
-    /// message reads like a successful failover.
+    /// The headlines of the message, the most urgent first. While a site is down, every message about one of its
+    /// servers begins by saying so. Otherwise "par1 is down and was removed" would read like a successful failover.
     pub(super) fn headlines(&self) -> Vec<Headline<'a>> {
         let mut headlines = Vec::new();
+        // The sites that this message has events about.
         for item in self.latest.iter().filter(|item| item.event.kind.is_about_site()) {
             add(&mut headlines, self.news(item), &item.event);
         }
 
+        // The sites that an earlier message has reported, and that are still down. If another site has just gone down,
+        // they are all listed in its headline.
         let has_new_outage = headlines.iter().any(|headline| headline.news == News::Down);
         let down = self.outages.of_kind(EventKind::SiteDown).filter(|alarm| !alarm.is_missing_text());
         for alarm in down.filter(|alarm| self.was_reported(alarm)) {
@@ -57,14 +62,17 @@ impl<'a> AlertMessage<'a> {
         headlines
     }
 
-    /// Whether an earlier message had `alarm`, and this one does not.
+    /// Whether an earlier message has told the recipients of `alarm`, and this message has no event about the same
+    /// site.
     fn was_reported(&self, alarm: &Occurrence) -> bool {
         let is_in_batch = self.batch.events().any(|event| event.has_subject_of(alarm));
         !is_in_batch && self.log.has_sent(alarm) && filter::wants(self.config, alarm)
     }
 
+    /// What a site's event says about the site.
     fn news(&self, item: &Item) -> News {
         let event = &item.event;
+        // The event is an alarm whose outage still lasts. Its kind is `SiteDown` or `SiteOverloaded`.
         if item.is_firing() {
             return match (event.kind, event.is_reminder()) {
                 _ if event.is_missing_text() => News::LacksText,
@@ -75,6 +83,7 @@ impl<'a> AlertMessage<'a> {
             };
         }
 
+        // The outage is over. If the recipients have never heard of it, the headline says what it was.
         match self.unreported_alarm(event).unwrap_or(event).kind {
             EventKind::SiteDown => News::WasDown,
             EventKind::SiteOverloaded => News::WasOverloaded,
@@ -88,6 +97,7 @@ impl<'a> AlertMessage<'a> {
         self.headline_sentence(&Headline { news: self.news(item), events: vec![&item.event] }, Detail::All)
     }
 
+    /// The text of a headline. With the least `detail` (`Fact` or `Least`), it has only the label and the sites' names.
     pub(super) fn headline_sentence(&self, headline: &Headline<'_>, detail: Detail) -> String {
         let label = headline.label();
         let names =
@@ -119,6 +129,7 @@ impl<'a> AlertMessage<'a> {
         format!("{label}: {statement}")
     }
 
+    /// Whether every server of the site answers, though without the expected text.
     fn do_all_answer(&self, site: &Occurrence) -> bool {
         let app = self.world.app(site.app_name());
         app.is_some_and(|app| app.statuses().all(|status| status.verdict == Verdict::Mismatch))
@@ -128,6 +139,9 @@ impl<'a> AlertMessage<'a> {
 impl Headline<'_> {
     /// Whether the sentence accounts for `event`, so that the subject line need not count it separately.
     pub(super) fn explains(&self, event: &Occurrence) -> bool {
+        // `News` is ordered by urgency, and the variants up to `StillOverloaded` are outages that still last. Such a
+        // headline accounts for any event about the site's servers. Other headlines account only for events that are no
+        // alarms.
         let is_alarm = self.news <= News::StillOverloaded;
         (is_alarm || !event.is_alarm())
             && self.events.iter().any(|site| event.is_about_server_of(site.app_name()))
@@ -153,6 +167,7 @@ impl Headline<'_> {
         if self.news <= News::LacksText { label.to_ascii_uppercase() } else { label }
     }
 
+    /// The cause, if all of the headline's sites have the same one.
     fn common_cause(&self) -> Option<String> {
         let first = self.events[0];
         if self.events.iter().all(|event| event.why() == first.why()) {
@@ -163,6 +178,7 @@ impl Headline<'_> {
     }
 }
 
+/// Adds the site of `event` to the headline with this `news`, or inserts a new headline in the order of urgency.
 fn add<'a>(headlines: &mut Vec<Headline<'a>>, news: News, event: &'a Occurrence) {
     let position = headlines.partition_point(|headline| headline.news < news);
     match headlines.get_mut(position) {

@@ -25,10 +25,12 @@ impl AlertMessage<'_> {
 
         let length = self.shared_outage_secs(event);
         let after = duration_phrase("after", length);
+        // A reminder says how long the outage has lasted: "par1 has been down for 2 h" instead of "par1 is down".
         let so_far = if event.is_reminder() { duration_phrase("for", length) } else { String::new() };
         let is = if so_far.is_empty() { "is" } else { "has been" };
 
         match event.kind {
+            // The alarms.
             EventKind::AppMaint => {
                 format!("{node} {is} in maintenance{so_far}{}", maintenance_reason(&cause, detail))
             }
@@ -67,6 +69,7 @@ impl AlertMessage<'_> {
                 format!("on {node}{so_far}, {}", event.why())
             }
 
+            // Events that keep their wording even if the recipients have not heard of an outage before.
             EventKind::NodeLeft => format!("{node} has left the cluster"),
             EventKind::NodeAddress => format!("{node} has moved to {}", join(&event.addrs)),
             EventKind::CertificateRenewed => "the certificate was renewed".into(),
@@ -75,6 +78,7 @@ impl AlertMessage<'_> {
                 format!("{node} is back{after} as planned{because}")
             }
 
+            // The other recoveries. If the alarm is in this same message, one sentence describes the whole outage.
             _ if self.unreported_alarm(event).is_some() => {
                 self.past_state(event, detail) + ", but is fine again"
             }
@@ -101,11 +105,12 @@ impl AlertMessage<'_> {
         }
     }
 
-    /// The server's current verdict, if that explains an alarm about the app. The server may have recovered by now, or
-    /// be in a turn.
+    /// The server's current verdict, as the word for an `app-down` alarm, such as `slow`. `None` if the verdict does
+    /// not describe a failing app, for example because the server has recovered since, or is in maintenance for a turn.
     fn verdict(&self, event: &Occurrence) -> Option<Verdict> {
         let app = self.world.app(event.app_name())?;
         let verdict = app.status(app.instance(&event.node)?).verdict;
+        // The range has: flapping, old copy, strained, slow, flaky, mismatch, failing and down.
         (Verdict::Flapping..=Verdict::Down).contains(&verdict).then_some(verdict)
     }
 
@@ -119,6 +124,7 @@ impl AlertMessage<'_> {
             );
         }
 
+        // `topic` is the usual alarm of the event's subject, such as `AppDown` for `AppUp`.
         let state = match event.kind.topic() {
             _ if event.is_planned() => "was in maintenance",
             EventKind::AppDown | EventKind::NodeFailed => "was down",
@@ -135,6 +141,7 @@ impl AlertMessage<'_> {
     /// The sentence about an expiring certificate. It is the same for all servers that share the certificate, so they
     /// get one line.
     fn expiry(&self, event: &Occurrence, detail: Detail) -> String {
+        // The key of this alarm is the Unix time at which the certificate expires.
         let nodes = with_certificate(self.world, event.app_name(), event.key()).join(", ");
         let nodes = detail.aside(&shortened(&nodes, CAUSE_MAX));
 
@@ -155,6 +162,7 @@ impl AlertMessage<'_> {
     }
 }
 
+/// The reason that the operator gave for a maintenance, in brackets. It is empty if `cause` has none.
 fn maintenance_reason(cause: &str, detail: Detail) -> String {
     match Cause::decode(cause) {
         Some(Cause::Maintenance { reason }) => detail.aside(reason),

@@ -10,7 +10,8 @@ use crate::delivery::inputs::world::AppDecision;
 use crate::safety::copies;
 use crate::text::{shortened, visible};
 
-/// The longest summary. With "picored: " before it, the subject line has at most 72 characters.
+/// The greatest length of the *summary*, the value of `PICORED_SUMMARY`. With "picored: " before it, the subject line
+/// has at most 72 characters.
 const SUMMARY_MAX: usize = 63;
 
 /// The longest domain in a summary. A longer one would leave no room to say what has happened.
@@ -18,13 +19,15 @@ const DOMAIN_MAX: usize = 32;
 
 /// One attempt at a subject line.
 enum Summary {
+    /// The first sentence fits without being cut.
     Whole(String),
     /// Even the sentence with the least detail was too long, and was cut to fit.
     Cut(String),
 }
 
 impl AlertMessage<'_> {
-    /// The subject line. If it is too long, details are left out first, and then domains.
+    /// The subject line. If it is too long, details are left out first. If that is not enough, the list of domains is
+    /// abbreviated, and then the remaining domain.
     pub(super) fn subject_line(&self) -> String {
         let mut line = String::new();
         for naming in [SiteNaming::Domains, SiteNaming::FirstDomain, SiteNaming::ShortDomain] {
@@ -40,10 +43,12 @@ impl AlertMessage<'_> {
     /// The first sentence, with as much detail as fits into a subject line.
     fn summary(&self) -> Summary {
         let headlines = self.headlines();
+        // The events that get a sentence, except those that a headline already accounts for.
         let mut other_news = self.shown();
         other_news.retain(|item| !headlines.iter().any(|headline| headline.explains(&item.event)));
 
         let mut text = String::new();
+        // From the most detail to the least.
         for detail in [Detail::All, Detail::Cause, Detail::Fact, Detail::Least] {
             let sentences = self.opening(&headlines, &other_news, detail);
             let Some((first, others)) = sentences.split_first() else { break };
@@ -72,14 +77,18 @@ impl AlertMessage<'_> {
         ending
     }
 
-    /// Whether nothing is wrong or suspected, DNS has followed, and this message closes the last alarms.
+    /// Whether nothing is wrong or suspected, DNS matches the events, and this message closes every alarm that earlier
+    /// messages have sent.
     fn is_all_well(&self) -> bool {
         let mut sent_alarms = self.log.iter().map(|alert| &alert.event).filter(|event| event.is_alarm());
         let mut servers = self.world.apps.iter().flat_map(AppDecision::statuses);
 
         self.outages.is_all_well()
+            // No server says that its copy of a site differs from the others'.
             && !self.world.members.iter().any(|member| copies::differs(member))
+            // No server that is in use has failed checks lately.
             && !servers.any(|server| server.is_unsteady())
+            // The handlers have updated DNS for every event of this message.
             && !self.latest.iter().any(|item| self.publication.lags(self.config, &item.event))
             && sent_alarms.all(|alarm| self.batch.events().any(|event| event.replaces(alarm)))
     }
@@ -89,9 +98,11 @@ impl AlertMessage<'_> {
         let alarms = self.latest.iter().filter(|item| item.is_firing());
         let mut servers = alarms.flat_map(|item| self.publication.servers(self.config, &item.event));
 
+        // `stand_in` is the standby that DNS has in place of a failed primary.
         match servers.find_map(|server| server.stand_in()) {
             Some(standby) if standby.is_read_only => "; standby serves, read-only",
             Some(_) => "; standby serves",
+            // DNS records that no handler updates may still point to the failed server.
             None if self.unmanaged_records().is_some() => "; check DNS",
             None if self.leaves_one_server() => "; 1 server left",
             None => "",
@@ -108,13 +119,15 @@ impl AlertMessage<'_> {
         })
     }
 
-    /// What a sentence calls the site of `app`.
+    /// What a sentence calls the site of `app`: its domain in a subject line, if that is known, and otherwise the app's
+    /// name.
     pub(super) fn title(&self, app: &str) -> String {
         let domain = if self.naming == SiteNaming::Apps { None } else { self.domain_of(app) };
         visible(&domain.map_or(app.into(), |domain| shortened(domain, DOMAIN_MAX))).into()
     }
 
-    /// The first domain in `DNS_NAME`, of a handler that publishes only `app`.
+    /// The site's domain, without `www.`. It is the first domain in the variable `DNS_NAME` of a handler that publishes
+    /// only `app`.
     fn domain_of<'s>(&'s self, app: &'s str) -> Option<&'s str> {
         let handlers = self.publication.jobs_of(app).filter(|(handler, _)| handler.apps.len() == 1);
         let (_, names) =

@@ -6,14 +6,17 @@
 use crate::delivery::event::batch::Item;
 use crate::delivery::inputs::event_kind::EventKind;
 
-/// How urgent an event is. The fields are compared in this order.
+/// How urgent an event is. The fields are compared in this order, and `true` is more urgent.
 #[derive(PartialEq, PartialOrd)]
 pub(super) struct Urgency {
+    /// The event is a firing alarm, and is not planned.
     needs_attention: bool,
     /// A node without a quorum may be wrong about the others, so it says that first.
     is_lost_quorum: bool,
+    /// The event is neither local, nor a mere warning about a certificate, a dry run or a disk.
     affects_visitors: bool,
-    /// Older scripts choose their priority by `PICORED_EVENT`, and know no site events. The text still begins with the site.
+    /// An event about a server goes before one about a whole site, because older scripts choose their priority by
+    /// `PICORED_EVENT` and do not know the site events. The message's text begins with the site all the same.
     is_about_server: bool,
     is_site_down: bool,
 }
@@ -21,6 +24,7 @@ pub(super) struct Urgency {
 impl Urgency {
     pub fn of(item: &Item) -> Self {
         let kind = item.event.kind;
+        // `topic` maps a recovery to its alarm, so the recoveries from these three count too.
         let is_warning = matches!(
             kind.topic(),
             EventKind::CertificateExpiring | EventKind::RetestFailing | EventKind::DiskFailing

@@ -12,7 +12,8 @@ use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
 use crate::membership::Member;
 
 impl Outages {
-    /// The outage of an alarm, as if it were new. If a maintenance explains it, that is its cause.
+    /// Describes the outage behind an alarm, without regard to what earlier passes have found. If a maintenance
+    /// explains it, that is its cause.
     pub(super) fn describe(
         &self,
         review: &mut ReviewInProgress<'_, '_>,
@@ -22,6 +23,7 @@ impl Outages {
     ) -> Outage {
         let maintenance = self.explaining_maintenance(review, member, kind, app);
         let causes = self.causes_of(review, member, kind, app);
+        // A failed member's outage began when it was declared failed. Any other outage begins now.
         let age_secs =
             if kind == EventKind::NodeFailed { review.pass.now.since(member.since).as_secs() } else { 0 };
 
@@ -44,7 +46,11 @@ impl Outages {
     ) -> Option<String> {
         let ReviewInProgress { pass, maintenance, .. } = review;
         let has_turn = self.turns.progress(member, app).is_some();
+        // `set_locally` is a maintenance that was set on the server itself, and `set_by_peer` one that was set for it
+        // on another node.
         match (kind, app) {
+            // A turn that goes well raises no alarm, so this turn has gone wrong. The server's own maintenance then no
+            // longer explains the outage. Only one that another node has set for all its apps (`*`) does.
             (EventKind::NodeFailed, _) if has_turn => maintenance.set_by_peer(member, "*"),
             (EventKind::NodeFailed, _) => maintenance.of_failed_node(pass, member),
             (EventKind::AppMaint, Some(app)) => Some(maintenance.set_locally(member, app)),
@@ -64,10 +70,12 @@ impl Outages {
             return Some(format!("{} is off: {}", first.node, first.why()));
         }
 
-        // The quorum returns a moment after the members do.
+        // No member is failed any more, but the quorum returns a moment after the members do. Until then, an open
+        // planned alarm keeps its cause.
         self.of_kind(EventKind::NoQuorum).find(|alarm| alarm.is_planned()).map(|alarm| alarm.why().into())
     }
 
+    /// What has gone wrong, for an alarm that no maintenance explains.
     fn causes_of(
         &self,
         review: &ReviewInProgress<'_, '_>,
@@ -76,6 +84,8 @@ impl Outages {
         app: Option<&str>,
     ) -> Causes {
         let world = review.pass.world;
+        // This is `None` unless the server has a turn. A turn that goes well raises no alarm, so here it has failed or
+        // is overdue.
         let progress = self.turns.progress(member, app);
         match (kind, app) {
             (EventKind::NodeFailed, _) if progress.is_some() => Causes::plain("not back from its turn"),
@@ -91,6 +101,7 @@ impl Outages {
             (EventKind::PacketLoss, _) => Causes::of_packet_loss(member),
             (EventKind::DiskFailing, _) => Causes::of_disk(member),
             (EventKind::CertificateExpiring, Some(app)) => Causes::of_certificate(member, app),
+            // The other alarms are about this node's own state, and their cause was stored with that state.
             _ => match self.local_state(kind, app) {
                 Some(state) => Causes::of_local_state(review.publication, &state.why, &state.key),
                 None => Causes::default(),

@@ -19,6 +19,7 @@ use crate::view;
 /// How long a failed member's maintenance counts if its tags do not say when it ends.
 pub const MAINT_ASSUMED: Duration = Duration::from_secs(24 * 3_600);
 
+/// Looks up maintenances during one pass.
 pub(super) struct Maintenance<'a> {
     world: &'a World<'a>,
     /// The tags `m.NODE` of all running members. They are read on first use, because most passes find no outage.
@@ -29,6 +30,7 @@ pub(super) struct Maintenance<'a> {
 struct Withdrawal<'a> {
     holder: &'a Member,
     node: &'a str,
+    /// The apps, separated by commas, or `*`.
     apps: &'a str,
 }
 
@@ -40,22 +42,26 @@ impl<'a> Maintenance<'a> {
     /// The maintenance that explains a failed member. The member is down as planned if it has the turn to reboot, or if
     /// all its apps are in maintenance.
     pub(super) fn of_failed_node(&self, pass: &mut Pass<'_>, member: &Member) -> Option<String> {
+        // The tag `Until` is the latest end of the member's turn, so the member has a turn.
         if member.tags().has(Name::Until) && !has_expired(pass, member) {
             return Some(self.of_reboot(member));
         }
 
-        let mut plan = self.set_by_peer(member, "*");
+        // Every app must be in maintenance, and the last app's maintenance is returned. The initial value is for a
+        // member without apps.
+        let mut explanation = self.set_by_peer(member, "*");
         for (app, state) in member.tags().each(Name::App) {
             let is_set_locally = is_maint(state) && !has_expired(pass, member);
-            plan = match self.set_by_peer(member, app) {
-                Some(plan) => Some(plan),
+            explanation = match self.set_by_peer(member, app) {
+                Some(explanation) => Some(explanation),
                 None if is_set_locally => Some(self.set_locally(member, app)),
                 None => return None,
             };
         }
-        plan
+        explanation
     }
 
+    /// Describes a turn to reboot, with the reason that the operator gave, if there is one.
     fn of_reboot(&self, member: &Member) -> String {
         let mut apps = member.tags().each(Name::App).filter(|(_, state)| is_maint(state));
         match apps.find_map(|(app, _)| announced_cause(self.world, member, app)) {
@@ -79,6 +85,7 @@ impl<'a> Maintenance<'a> {
     }
 }
 
+/// Collects the withdrawals from the tags of all running members.
 fn withdrawals<'a>(world: &World<'a>) -> Vec<Withdrawal<'a>> {
     let mut withdrawals = Vec::new();
     for &holder in world.members.iter().filter(|member| member.state.is_running()) {
@@ -89,9 +96,10 @@ fn withdrawals<'a>(world: &World<'a>) -> Vec<Withdrawal<'a>> {
     withdrawals
 }
 
-/// Whether the maintenance in a failed member's last tags is over.
+/// Whether the maintenance in a failed member's last tags is over. If not, another pass is scheduled for its end.
 fn has_expired(pass: &mut Pass<'_>, member: &Member) -> bool {
     let tags = member.tags();
+    // The announced end of the maintenance, or else of the turn.
     let end_unix =
         [Name::MaintEnd, Name::Until].into_iter().find_map(|name| tags.get(name)?.parse::<u64>().ok());
 
@@ -102,10 +110,12 @@ fn has_expired(pass: &mut Pass<'_>, member: &Member) -> bool {
     pass.has_reached(end)
 }
 
+/// Whether the value of an app's tag says `maint`.
 fn is_maint(state: &str) -> bool {
     matches!(view::parse_state(state), Some((AppState::Maint, _)))
 }
 
+/// The cause of a planned alarm, with the operator's reason if there is one.
 fn describe(reason: Option<String>) -> String {
     match reason {
         Some(reason) => Cause::Maintenance { reason: &reason }.to_string(),

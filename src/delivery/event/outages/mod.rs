@@ -1,9 +1,9 @@
 //! What is wrong now, as this node sees it: the list of open outages.
 //!
 //! An outage has a *subject*, such as a node, an app on a node, or a site. It opens with an *alarm*, such as
-//! `app-down`, and closes with a *recovery*, such as `app-up`. A *topic* is the usual alarm of a subject, and stands
-//! for all of its events. Most subjects are read from the members' tags. The *local* ones, which only this node knows,
-//! are given to `set_own`.
+//! `app-down`, and closes with a *recovery*, such as `app-up`. A *topic* groups the kinds of events about one subject,
+//! and is named by its usual alarm: `app-down`, `app-maint` and `app-up` all have the topic `app-down`. Most subjects
+//! are read from the members' tags. The *local* ones, which only this node knows, are given to `set_own`.
 //!
 //! | File | Job |
 //! | --- | --- |
@@ -43,9 +43,10 @@ pub struct Outages {
     pub audience: Audience,
     open: Vec<OpenOutage>,
     local: Vec<LocalState>,
-    /// The servers that have a turn. It is empty for scripts, to which a turn is ordinary maintenance.
+    /// The servers that have a turn. It is empty for [`Audience::Scripts`], which gets a turn as ordinary maintenance.
     turns: Turns,
-    /// When this node should have its quorum back after another server's reboot. It raises no alarm before then.
+    /// While another server reboots in its turn and this node lacks a quorum: when that server has to be back.
+    /// `no-quorum` is not raised before then.
     quorum_due: Option<Instant>,
 }
 
@@ -62,23 +63,27 @@ pub enum Audience {
 /// The latest state of a subject that only this node knows, such as its quorum.
 #[derive(Clone)]
 struct LocalState {
+    /// The alarm or the recovery that describes the state.
     kind: EventKind,
     app: Option<Box<str>>,
+    /// The cause in words.
     why: Box<str>,
+    /// Identifies the cause. If it changes, the alarm is sent again. It may be empty.
     key: Box<str>,
 }
 
 /// The input of one call of [`Outages::review`], and the events that it has found so far.
 struct ReviewInProgress<'a, 'pass> {
     pass: &'a mut Pass<'pass>,
+    /// What the handlers have published in DNS.
     publication: Publication<'a>,
     maintenance: Maintenance<'a>,
     events: Vec<Occurrence>,
 }
 
 impl Outages {
-    /// Notes the state of one of this node's own subjects. If `key` is empty and the state is unchanged, the first
-    /// cause is kept.
+    /// Notes the state of a local subject, with its cause `why` and the cause's `key`. Without a key, a call that
+    /// repeats the current state changes nothing, so the first cause is kept.
     pub fn set_own(&mut self, kind: EventKind, app: Option<&str>, why: &str, key: &str) {
         if key.is_empty() && self.local_state(kind.topic(), app).is_some_and(|state| state.kind == kind) {
             return;
@@ -99,7 +104,10 @@ impl Outages {
         Some(alarm)
     }
 
+    /// The open alarms, for the state file.
     pub fn saved(&self) -> Vec<SavedEvent> {
+        // The zeros are the time at which an event was queued and its number of attempts, which an outage does not
+        // have.
         self.iter().map(|alarm| SavedEvent::new(alarm, 0, 0)).collect()
     }
 
@@ -109,6 +117,7 @@ impl Outages {
         }
     }
 
+    /// A copy of the outages for another audience. Scripts do not get the state of the turns.
     pub fn clone_for(&self, audience: Audience) -> Self {
         let clone = Self { audience, ..self.clone() };
         match audience {
@@ -123,18 +132,20 @@ impl Outages {
         }
     }
 
-    /// Whether another outage can be opened. Sites have a reserve, so that the outages of many servers cannot crowd
-    /// them out.
+    /// Whether another outage can be opened. The limit is higher for the outage of a site, so that the outages of many
+    /// servers cannot crowd it out.
     fn has_room_for(&self, alarm: &Occurrence) -> bool {
         let reserve = if alarm.kind.is_about_site() { APPS_MAX } else { 0 };
         self.open.len() < OUTAGES_MAX + reserve
     }
 
-    /// Forgets the outages, because no pass keeps them up to date without an `event` handler.
+    /// Forgets the outages. This is for a configuration without `event` handlers, in which nothing would keep them up
+    /// to date.
     pub fn clear(&mut self) {
         self.open.clear();
     }
 
+    /// The alarms of the open outages.
     pub fn iter(&self) -> impl Iterator<Item = &Occurrence> {
         self.open.iter().map(|outage| &outage.alarm)
     }
@@ -143,10 +154,12 @@ impl Outages {
         self.iter().filter(move |alarm| alarm.kind == kind)
     }
 
+    /// The open alarm that has the same subject as the event `subject`.
     pub fn alarm_about(&self, subject: &Occurrence) -> Option<&Occurrence> {
         self.iter().find(|alarm| alarm.has_subject_of(subject))
     }
 
+    /// Whether `node` has a planned outage.
     pub fn is_in_maintenance(&self, node: &str) -> bool {
         self.iter().any(|alarm| *alarm.node == *node && alarm.is_planned())
     }

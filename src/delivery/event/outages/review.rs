@@ -2,8 +2,8 @@
 //!
 //! First the outages that are over are closed, and each gives a *recovery*, such as `app-up`. Then every *subject* is
 //! looked at: each member, each of its apps, this node's own states, and each site. One that is in trouble gives an
-//! *alarm*, such as `app-down`, unless its outage is already open. A *topic* is the usual alarm of a subject, and
-//! stands for all of its events.
+//! *alarm*, such as `app-down`, unless its outage is already open. A *topic* says which aspect of a member is looked
+//! at, and is named by its usual alarm, such as `AppDown` or `DiskFailing`.
 
 use super::maintenance::Maintenance;
 use super::{Audience, Outages, ReviewInProgress};
@@ -16,7 +16,9 @@ use crate::membership::Member;
 use crate::tags::Name;
 
 impl Outages {
-    /// Brings the outages up to date. Returns an event for each change, after the `news` that end no outage.
+    /// Brings the outages up to date, and returns the events for the handlers. `news` are events that the agent has
+    /// reported since the last pass, such as a node that has joined. They come first in the result, followed by the
+    /// recoveries and the alarms.
     pub fn review(
         &mut self,
         pass: &mut Pass<'_>,
@@ -24,16 +26,21 @@ impl Outages {
         news: &[Occurrence],
     ) -> Vec<Occurrence> {
         let world = pass.world;
+        // Forget this node's own states about apps that it no longer has.
         self.local.retain(|state| state.app.as_deref().is_none_or(|app| world.app(app).is_some()));
 
+        // Only the handlers with `group`, which write to people, treat turns specially.
         if self.audience == Audience::People {
             self.review_turns(pass);
         }
 
+        // If one of the `news` ends an outage, it is dropped. `close_ended` reports the same, together with the
+        // outage's cause and times.
         let mut events = news.to_vec();
         events.retain(|event| !self.iter().any(|alarm| event.replaces(alarm)));
         events.extend(self.close_ended(world));
 
+        // Look for new alarms.
         let mut review = ReviewInProgress { pass, publication, maintenance: Maintenance::new(world), events };
         for member in world.members {
             self.review_member(&mut review, member);
@@ -49,10 +56,13 @@ impl Outages {
         review.events
     }
 
+    /// Updates the state of the turns, and `quorum_due`: the time until which another server's reboot excuses a missing
+    /// quorum.
     fn review_turns(&mut self, pass: &mut Pass<'_>) {
         self.turns.update(pass);
 
-        // The quorum returns a moment after the server, whose turn may be over by then.
+        // The quorum returns a moment after the rebooted server, whose turn may be over by then. So a deadline that is
+        // set stays until the quorum is back or the time is up.
         let lacks_quorum = self.local.iter().any(|state| state.kind == EventKind::NoQuorum);
         let due = self.quorum_due.or(self.turns.end_of_reboot());
         self.quorum_due = due.filter(|&due| lacks_quorum && !pass.has_reached(due));
@@ -70,7 +80,8 @@ impl Outages {
             };
             let recovery = self.open.remove(index).close(world, event);
 
-            // One `node-left` ends several outages.
+            // A node that leaves ends all its outages, and each gives the same `node-left`. Keep one, preferably the
+            // one that describes the node's own outage.
             match recoveries.iter_mut().find(|other| other.has_subject_of(&recovery)) {
                 Some(other) if recovery.outage.is_some() => *other = recovery,
                 Some(_) => {}
@@ -80,6 +91,8 @@ impl Outages {
         recoveries
     }
 
+    /// Looks for alarms about the subjects that a member's gossip shows. `RetestFailing` is about its handlers'
+    /// periodic dry runs.
     fn review_member(&mut self, review: &mut ReviewInProgress<'_, '_>, member: &Member) {
         self.review_subject(review, member, EventKind::NodeFailed, None);
         self.review_subject(review, member, EventKind::RetestFailing, None);
@@ -93,6 +106,7 @@ impl Outages {
         }
     }
 
+    /// Looks for alarms about the subjects that only this node knows, such as its quorum.
     fn review_local_states(&mut self, review: &mut ReviewInProgress<'_, '_>, me: &Member) {
         for index in 0..self.local.len() {
             let topic = self.local[index].kind.topic();
@@ -101,6 +115,8 @@ impl Outages {
         }
     }
 
+    /// If the subject is in trouble, opens or updates its outage. An alarm that says something new is added to the
+    /// events.
     fn review_subject(
         &mut self,
         review: &mut ReviewInProgress<'_, '_>,

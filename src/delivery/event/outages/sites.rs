@@ -21,15 +21,17 @@ impl Outages {
             _ => return None,
         };
 
-        // The servers may answer, but without the text that the check expects. That gets its own key, so that the alarm is
-        // sent again if they stop answering altogether.
+        // The servers may answer, but without the text that the check expects. That case has its own *key*, the value
+        // that identifies an alarm's cause. If they then stop answering altogether, the key changes, and the alarm is
+        // sent again.
         let key = if app.lacks_text() { MISSING_TEXT } else { "" };
         let outage =
             Outage { why: one_line(&why), key: key.into(), since: world.unix_now, ..Outage::default() };
         self.raise(world, Occurrence { outage: Some(outage), ..Occurrence::of_site(kind, &app.name) })
     }
 
-    /// [`Outages::current`] for a site. Its alarm also ends when no running server has the app any more.
+    /// What is true now about the site of `subject`: its open alarm, or `site-recovered`. `None` if this node cannot
+    /// tell. The alarm also ends when no running server has the app any more.
     pub(super) fn current_of_site(&self, world: &World<'_>, subject: &Occurrence) -> Option<Occurrence> {
         let name = subject.app_name();
         let kind = match world.app(name) {
@@ -57,8 +59,8 @@ fn state_of_site(world: &World<'_>, app: &AppDecision) -> Option<EventKind> {
     }
 }
 
-/// Whether the app is a site. If other apps are published and this one is not, it only monitors something, such as the
-/// free space on the disks.
+/// Whether the app is a site with visitors. If handlers publish other apps but not this one, this app only monitors
+/// something, such as the free space on the disks.
 fn has_visitors(world: &World<'_>, app: &AppDecision) -> bool {
     app.has_jobs || !world.apps.iter().any(|other| other.has_jobs)
 }
@@ -67,7 +69,8 @@ fn a_peer_has(world: &World<'_>, app: &str) -> bool {
     world.others().any(|member| member.state.is_running() && member.tags().has(Name::App(app)))
 }
 
-/// The different causes of the servers, such as `HTTP 502; not reachable`.
+/// The distinct causes of the site's servers, such as `HTTP 502; not reachable`. Servers that have left or are in
+/// maintenance do not count.
 fn why_down(world: &World<'_>, app: &AppDecision) -> String {
     let mut causes = Causes::default();
     for server in app.instances.iter().filter(|server| server.is_in_service()) {
@@ -76,8 +79,11 @@ fn why_down(world: &World<'_>, app: &AppDecision) -> String {
     causes.text()
 }
 
+/// The cause that the server's own checks give, or else `not reachable`.
 fn why_server_is_down(world: &World<'_>, app: &AppDecision, server: &Instance) -> String {
     let status = app.status(server);
+    // The server's checks explain the failure if its node is still in contact and its verdict is not `Well`. `fault` is
+    // set if other nodes have found the server silent or unreachable.
     let is_by_checks = status.is_heard() && status.verdict != Verdict::Well && server.fault.is_none();
 
     match world.member(&server.node) {

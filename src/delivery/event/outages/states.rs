@@ -2,8 +2,8 @@
 //! if this node cannot tell.
 //!
 //! A *subject* is what an alarm is about, such as a node or an app on a node. For `web` on par1, the state is `AppUp`,
-//! `AppDown` or `AppMaint`. `None` neither begins nor ends an outage. It is also the answer while a server's turn goes
-//! well.
+//! `AppDown` or `AppMaint`. `None` neither begins nor ends an outage. `None` is also returned for a server and its apps
+//! while the server's turn goes well, so that a turn raises no alarm.
 
 use super::Outages;
 use super::causes::with_certificate;
@@ -17,16 +17,18 @@ use crate::tags::Name;
 use crate::view;
 
 impl Outages {
-    /// What is true now about `subject`: its alarm, or the event that ends one.
+    /// What is true now about the subject of the event `subject`: its open alarm, or the event that ends an alarm.
+    /// `None` if this node cannot tell.
     pub fn current(&self, world: &World<'_>, subject: &Occurrence) -> Option<Occurrence> {
         if subject.kind.is_about_site() {
             return self.current_of_site(world, subject);
         }
 
         let Some(member) = world.member(&subject.node) else {
-            // An unknown member counts as having left, but this node may just not have heard of it yet. So the event gets
-            // the incarnation 0, the oldest version of a member's gossip. An alert that was already sent about it then
-            // counts as newer, and is not corrected at once.
+            // An unknown member counts as having left, although this node may just not have heard of it yet.
+            // `Occurrence::about` gives the event the incarnation 0, the lowest version number of a member's gossip.
+            // Any alert that another node has sent about the member therefore counts as newer, and this node does not
+            // contradict it at once.
             return Some(Occurrence::about(
                 EventKind::NodeLeft,
                 subject.node.clone(),
@@ -75,6 +77,7 @@ impl Outages {
             EventKind::AppDown if progress.is_some() => Some(EventKind::AppDown),
             EventKind::AppDown => state_of_app(member, app?),
             EventKind::CertificateExpiring => self.state_of_certificate(world, member, app?),
+            // The periodic dry runs of the handlers with the setting `retest`.
             EventKind::RetestFailing => Some(state_of_dry_runs(member)),
             EventKind::PacketLoss if member.tags().has(Name::PacketLoss) => Some(EventKind::PacketLoss),
             EventKind::PacketLoss => Some(EventKind::PacketLossOver),
@@ -86,8 +89,11 @@ impl Outages {
         }
     }
 
+    /// The state of the certificate that `member` has for `app`. The member has a tag for it only while it is about to
+    /// expire.
     fn state_of_certificate(&self, world: &World<'_>, member: &Member, app: &str) -> Option<EventKind> {
-        // The alarm may cover other servers, so it lasts while any of them has the certificate.
+        // One alarm covers all servers that share a certificate. So it lasts while any of them still has the
+        // certificate, which is identified by its expiry time, the alarm's key.
         let mut alarms = self.of_kind(EventKind::CertificateExpiring);
         let alarm = alarms.find(|alarm| alarm.node == member.name && alarm.app.as_deref() == Some(app));
         let is_in_use = alarm.is_some_and(|alarm| !with_certificate(world, app, alarm.key()).is_empty());
@@ -95,12 +101,14 @@ impl Outages {
             return Some(EventKind::CertificateExpiring);
         }
 
-        // An app that is not up may not have seen its certificate since a restart.
+        // The tag is absent. That only proves a renewal if the app is up. Otherwise the node may not have seen the
+        // certificate since its restart.
         let is_up = member.tags().get(Name::App(app)) == Some(AppState::Up.as_str());
         if is_up { Some(EventKind::CertificateRenewed) } else { None }
     }
 }
 
+/// `None` for this node's own leave, and for a member that has not been heard of since this process started.
 fn state_of_node(world: &World<'_>, member: &Member) -> Option<EventKind> {
     match member.state {
         State::Left if *member.name == *world.node => None,

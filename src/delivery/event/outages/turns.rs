@@ -1,4 +1,5 @@
-//! The turns of `maint run`, as handlers with `group` see them.
+//! Follows the turns of `maint run`. This is only used for `event` handlers with the setting `group`, which send
+//! messages to people.
 //!
 //! While a turn goes well, no alarm about its server begins or ends. A turn that has failed or is overdue is an outage.
 
@@ -20,6 +21,7 @@ pub(super) struct Turns(Vec<ServerInTurn>);
 #[derive(Clone)]
 struct ServerInTurn {
     node: Rc<str>,
+    /// The member is suspect or has failed, as during a reboot.
     is_off: bool,
     /// When the server has to be back. It is only set while the server is off or waits for its checks.
     due_back: Option<Instant>,
@@ -29,11 +31,14 @@ struct ServerInTurn {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum TurnProgress {
     GoesWell,
+    /// The server has not come back, or has not passed its checks, within [`RETURN_MAX`].
     Overdue,
+    /// The server's tag says that the turn has failed.
     Failed,
 }
 
 impl Turns {
+    /// Reads the turns from the members' tags.
     pub(super) fn update(&mut self, pass: &mut Pass<'_>) {
         let mut servers = Vec::new();
         for member in pass.world.members.iter().filter(|member| member.state != State::Left) {
@@ -44,6 +49,7 @@ impl Turns {
         self.0 = servers;
     }
 
+    /// Judges the turn of `member`, whose tag shows `stage`.
     fn review(&self, pass: &mut Pass<'_>, member: &Member, stage: Stage) -> ServerInTurn {
         let is_off = member.state != State::Alive;
         let due_back = if is_off || stage == Stage::Checking {
@@ -62,8 +68,9 @@ impl Turns {
         ServerInTurn { node: member.name.clone(), is_off, due_back, progress }
     }
 
-    /// The deadline that an earlier pass has set. A server that boots too late already has its alarm, so it gets a new
-    /// deadline for its checks.
+    /// The deadline that an earlier pass has set, if it still applies. It does not apply to a server that missed the
+    /// deadline while it was off, and has just come back. That server has had its alarm, and gets a new deadline for
+    /// passing its checks.
     fn earlier_deadline(&self, member: &Member) -> Option<Instant> {
         let before = self.find(member)?;
         let boots_late =

@@ -15,14 +15,15 @@ objects! {
     #[derive(Serialize)]
     pub struct Question {
         pub handler: Box<str>,
-        /// See `Config::settings_hash`. The child reads the file, which may have been edited since.
+        /// A hash of the handler's settings in the daemon. The child reads the handler's names from the configuration
+        /// file, and this hash shows whether the file has been edited since the daemon loaded it.
         pub settings: u32,
         /// The addresses that the name servers should answer with.
         pub published: Vec<IpAddr>,
         /// The addresses of all the app's servers.
         pub known: Vec<IpAddr>,
-        /// The question follows no run. Such questions come every few seconds, so the child skips the unmanaged
-        /// records.
+        /// Set if the question only watches DNS, and does not follow a new run. Such questions come every few seconds,
+        /// so the child does not look for unmanaged records.
         pub is_only_look: bool,
     }
 
@@ -32,9 +33,10 @@ objects! {
         pub handler: Box<str>,
         /// How the answers differ from the published set, if they do.
         pub difference: Option<Box<str>>,
-        /// No name has a published address any more, so no other node is half-way through its run.
+        /// Set if none of the handler's names has any of the published addresses, so another node has replaced them
+        /// everywhere. While some names still have one, that node may be in the middle of its run.
         pub is_displaced: bool,
-        /// How long this provider may take, if it is known to be slow.
+        /// How long this provider's name servers may take to show a change, if the provider is known to be slow.
         pub patience_secs: u64,
         /// The records or addresses that get no failover, and the remedy.
         pub unmanaged: Option<Box<str>>,

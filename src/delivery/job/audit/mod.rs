@@ -17,9 +17,10 @@ use crate::delivery::records::record::{Record, hash};
 use crate::time::Instant;
 pub use messages::{AuditFinding, Question};
 
-/// How long the name servers may differ before that is a fault.
+/// How long the name servers may differ from the published set before that is a fault.
 const LAG_MAX: Duration = Duration::from_secs(300);
-/// After how many runs a difference is a fault. With a short `resync`, this comes before [`LAG_MAX`].
+/// After how many runs in a row a difference is a fault. If the handler runs often, because its setting `resync` is
+/// short, this limit is reached before [`LAG_MAX`].
 const RUNS_MAX: u32 = 8;
 
 /// One job's state for the Audit rule.
@@ -53,8 +54,8 @@ struct Difference {
 }
 
 impl Audit {
-    /// Returns the question to ask now. There is one after each successful run. With `is_check_due`, the Resync rule wants
-    /// an answer even if there was no new run.
+    /// Returns the question to ask now. There is one after each successful run. `is_check_due` asks for one without a
+    /// new run, because a primary is watching DNS during a partition (`dns_watch.rs`).
     pub fn poll(
         &mut self,
         config: &Config,
@@ -72,6 +73,7 @@ impl Audit {
         }
 
         let published = record.published.as_ref()?;
+        // `generation` is the number of the last successful run.
         let is_repeated = record.generation == self.last_question.run_number;
         self.last_question.is_repeated = is_repeated;
         if !record.certain {
@@ -136,8 +138,8 @@ impl Difference {
     }
 }
 
-/// Whether the Audit rule applies to the handler. It must have only one app, or it would be unknown which app its names
-/// belong to.
+/// Whether the Audit rule applies to the handler. It must be a shared `sync` handler with the variable `DNS_NAME`. It
+/// must also have only one app, or it would be unknown which app those names belong to.
 pub fn is_audited(config: &Config) -> bool {
     let has_names = config.env.iter().any(|(name, _)| **name == *"DNS_NAME");
     has_names && config.mode == Mode::Sync && config.place.is_one() && config.apps.len() == 1

@@ -9,15 +9,19 @@ use super::{AlertLog, SentAlert};
 use crate::delivery::records::record::Record;
 
 impl AlertLog {
-    /// Keeps the alerts of both logs, except those that one of them has superseded. `me` is this node.
+    /// Keeps the alerts of both logs, except those that one of them has superseded. `me` is this node. `own_runs` and
+    /// `peer_runs` are the runs that each log knows of.
     pub fn merge(&mut self, me: &str, own_runs: &Record, peer: Self, peer_runs: &Record) {
+        // Take the peer's alerts, unless this log has them or has replaced them.
         let mut new_alerts = peer.alerts.clone();
         new_alerts.retain(|alert| !self.alerts.contains(alert) && !self.has_superseded(alert, own_runs));
 
+        // Drop this log's alerts that the peer has replaced.
         self.alerts.retain(|alert| {
             let is_outdated = !peer.alerts.contains(alert) && peer.has_superseded(alert, peer_runs);
-            // A node that has lost its state file uses its run numbers again, so an old recovery in the peer's log could
-            // look later than a new alarm. Its alarms about its own state are therefore always kept.
+            // A node that has lost its state file uses its run numbers again, so an old recovery in the peer's log
+            // could look later than a new alarm. This node therefore always keeps its alarms about its own state, such
+            // as its quorum.
             alert.is_local_alarm_of(me) || !is_outdated
         });
         for alert in new_alerts {
@@ -25,13 +29,14 @@ impl AlertLog {
         }
     }
 
-    /// Whether this log lacks `alert` because a later one has replaced it.
+    /// Whether this log lacks `alert` because a later one has replaced it. `runs` are the runs that this log knows of,
+    /// and must include the alert's.
     fn has_superseded(&self, alert: &SentAlert, runs: &Record) -> bool {
         runs.knows(&alert.sender, alert.run) && self.iter().any(|later| later.may_have_replaced(alert))
     }
 
-    /// Whether this node has forgotten that it sent `alert`: its log lacks the alert, and still has an earlier one that
-    /// the alert would have replaced.
+    /// Whether this node has forgotten that it sent `alert`, which comes from a peer's log. That shows if the alert was
+    /// delivered, this log lacks it, and this log still has an earlier alert that it would have replaced.
     pub fn has_forgotten(&self, alert: &SentAlert) -> bool {
         alert.is_confirmed()
             && !self.alerts.contains(alert)

@@ -19,6 +19,7 @@ use crate::delivery::inputs::occurrence::Occurrence;
 use crate::limits::{SENT_ALERTS_MAX, SENT_RECOVERIES_MAX};
 pub use saved::SavedAlert;
 
+/// What the recipients of one `event` handler have been told.
 #[derive(Default)]
 pub struct AlertLog {
     /// The alerts, sorted by run with the newest last.
@@ -29,7 +30,9 @@ pub struct AlertLog {
 #[derive(Clone, PartialEq)]
 pub struct SentAlert {
     pub event: Occurrence,
+    /// The node that made the run.
     pub sender: Rc<str>,
+    /// The run's number, and a hash that is only set once the run has succeeded.
     pub run: RunEntry,
     /// Set if the message said that DNS had not been updated yet. Another message is due when it has been.
     pub needs_follow_up: bool,
@@ -42,7 +45,8 @@ impl AlertLog {
         self.insert(alert);
     }
 
-    /// Notes that a run has sent `alert`. It replaces only the alerts of the runs that were known when it started.
+    /// Notes that a run has sent `alert`. `known_runs` are the runs that the sender knew of when it started. Only their
+    /// alerts are replaced, because the message of an unknown run may have arrived later.
     pub fn record_success(&mut self, mut alert: SentAlert, known_runs: &Record) {
         self.alerts.retain(|other| !alert.supersedes(other, known_runs));
 
@@ -77,11 +81,12 @@ impl AlertLog {
 
     /// Whether the recipients already know what `event` says.
     pub fn has_sent(&self, event: &Occurrence) -> bool {
+        // A recovery is still needed while the log has an alarm that it would end.
         let closes_an_alarm = !event.is_alarm() && self.open_alarms(event).next().is_some();
         !closes_an_alarm && self.last_about(event).is_some_and(|last| last.event.agrees_with(event))
     }
 
-    /// The alarms that may be open, and that `event` would replace.
+    /// The alarms in the log that `event` would replace, whether or not they are confirmed.
     pub fn open_alarms<'a>(&'a self, event: &'a Occurrence) -> impl Iterator<Item = &'a SentAlert> {
         self.iter().filter(|alert| alert.event.is_alarm() && event.replaces(&alert.event))
     }
@@ -93,6 +98,7 @@ impl AlertLog {
 
     /// Whether `alert` is a delivered recovery whose subject needs no further message.
     fn is_resolved(&self, alert: &SentAlert) -> bool {
+        // `last_about` is `None` if another alert contradicts this one.
         alert.is_confirmed_recovery() && !alert.needs_follow_up && self.last_about(&alert.event).is_some()
     }
 

@@ -29,6 +29,7 @@ packed! {
 }
 
 impl AlertLog {
+    /// The log's alerts in their JSON form.
     pub fn saved(&self) -> Vec<SavedAlert> {
         self.iter().map(SentAlert::saved).collect()
     }
@@ -50,6 +51,8 @@ impl AlertLog {
 impl SentAlert {
     fn saved(&self) -> SavedAlert {
         SavedAlert {
+            // The zeros are the time at which an event was queued and its number of attempts, which the log does not
+            // keep.
             event: SavedEvent::new(&self.event, 0, 0),
             by: (*self.sender).into(),
             run: self.run,

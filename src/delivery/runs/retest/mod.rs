@@ -1,4 +1,5 @@
-//! The setting `retest`: every node makes dry runs of the handler, so that a wrong key shows before the failover.
+//! The setting `retest`: every node makes dry runs of the handler, so that a wrong key for the DNS provider is noticed
+//! before a failover needs it.
 //!
 //! A *round* is one dry run for each of the handler's apps. This file says when the next one is due: `retest` after the
 //! last round that passed, or at once if the handler's settings have changed, here or on a peer. `result.rs` judges the
@@ -38,7 +39,9 @@ pub struct Retest {
     failures: usize,
     /// A hash of the last failure's message, to tell whether the next failure has the same cause.
     cause: u32,
+    /// Set while the handler asks for its dry run to be repeated later, as at a rate limit.
     postponed: Option<Box<PostponedDryRun>>,
+    /// The result so far, which is kept in the state file.
     pub last: SavedRetest,
     /// When this process has found new settings or secrets, in seconds since 1970.
     pub changed_unix: Option<u64>,
@@ -47,7 +50,9 @@ pub struct Retest {
 }
 
 struct PostponedDryRun {
+    /// When the dry run was first postponed.
     since: Instant,
+    /// The wait that `status` shows.
     waiting: Waiting,
 }
 
@@ -55,7 +60,7 @@ objects! {
     /// The last result of a handler's dry runs.
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct SavedRetest {
-        /// A hash of the settings and secrets. It never leaves this node.
+        /// A hash of the settings and secrets that were tested, or 0 before the first test. It never leaves this node.
         settings: u32,
         /// When all apps passed, in seconds since 1970.
         passed: Option<u64>,
@@ -69,7 +74,8 @@ packed! {
 }
 
 impl Retest {
-    /// Returns the position of the app to test now, if a dry run is due.
+    /// Returns the position of the app to test now, if a dry run is due. `peers_changed_unix` is the last Unix time at
+    /// which a peer's settings or secrets changed.
     pub fn poll(&mut self, pass: &mut Pass<'_>, config: &Config, peers_changed_unix: u64) -> Option<usize> {
         let every = config.retest?;
         self.follow_own_settings(pass, config);
@@ -108,6 +114,7 @@ impl Retest {
     /// Repeats the test after a peer's settings have changed. A new token on another server may mean that this server's
     /// has been revoked.
     fn follow_peers_settings(&mut self, changed_unix: u64) {
+        // Only a change that is new here counts, and only if the last round passed before it.
         if changed_unix > self.peers_changed_unix && self.last.passed.is_some_and(|at| at <= changed_unix) {
             self.last.passed = None;
             self.due = None;
@@ -125,6 +132,7 @@ impl Retest {
         Some(&self.postponed.as_ref()?.waiting)
     }
 
+    /// Kills the dry run, if one is under way. It stays due.
     pub fn cancel(&mut self, out: &mut Outbox) {
         if let Some(id) = self.child.take().map(|child| child.id) {
             out.actions.push_back(Action::Signal { id, signal: Signal::Kill });
@@ -132,6 +140,7 @@ impl Retest {
     }
 }
 
+/// A hash of all that a dry run's result depends on. Unlike `Config::settings_hash`, it includes the secrets.
 fn settings_hash(config: &Config) -> u32 {
     let mut hash = Fnv::start();
     hash.write(&config.settings_hash().to_be_bytes()).field(config.mode.as_str().as_bytes());

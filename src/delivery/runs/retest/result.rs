@@ -1,4 +1,4 @@
-//! What follows from the result of a dry run of `retest`.
+//! What follows from the result of a periodic dry run, which tests a handler with the setting `retest`.
 //!
 //! After a success, the next app is tested, until the *round* of all apps has passed. A failed dry run is first
 //! repeated after a pause or two. Only if those fail as well does the failure *count*, which raises an alarm. The alarm
@@ -27,7 +27,8 @@ const PAUSES_REFUSED: [Duration; 1] = [Duration::from_secs(10)];
 /// How often a handler is tested while it fails.
 const WHILE_FAILING: Duration = Duration::from_secs(600);
 
-/// A dry run that has been postponed for this long counts as failed. Many sites at deSEC need days for one round.
+/// A dry run that has been postponed for this long counts as failed. The time is long because the provider deSEC allows
+/// so few requests that testing many sites takes days.
 const POSTPONED_MAX: Duration = Duration::from_secs(7 * 86_400);
 
 impl Retest {
@@ -44,6 +45,8 @@ impl Retest {
         let Some(child) = self.child.take_if(|child| child.id == id) else { return };
         let every = config.retest.unwrap_or_default();
         let (result, run) = child.handle_exit(now, exit, output);
+        // The dry run has asked to be repeated later. If that has gone on for too long, it is treated as a failure
+        // below.
         if let Some(wait) = retry_after(exit, &run.output) {
             let is_postponed = self.postpone(now, config, wait.min(every), &run.last_line(), out);
             if is_postponed {
@@ -63,6 +66,7 @@ impl Retest {
 
     /// Goes on to the next app. Once all have passed, ends the alarm and plans the next round.
     fn handle_success(&mut self, now: Instant, config: &Config, out: &mut Outbox) {
+        // A handler that publishes no addresses needs only one dry run for all its apps.
         let apps = if config.mode.publishes() { config.apps.len().max(1) } else { 1 };
         self.next_app = (self.next_app + 1) % apps;
         if self.next_app != 0 {
@@ -73,6 +77,7 @@ impl Retest {
         self.last.passed = Some(self.started_unix);
         // A random part is taken off, so that the nodes drift apart and none is late.
         let every = config.retest.unwrap_or_default();
+        // The interval is shortened by up to a tenth, at random, so that the nodes do not all test at the same time.
         self.due = Some(now + (every - out.rng.duration_below(every / 10)));
         if self.last.failure.is_some() {
             self.last.failure = None;
@@ -80,7 +85,8 @@ impl Retest {
         }
     }
 
-    /// Starts the round again after the next of `pauses`. Once they are used up, the failure counts.
+    /// Plans a new round after a failure. `pauses` has the pause after the first failure in a row, after the second,
+    /// and so on. When no pause is left, the failure counts.
     fn handle_failure(
         &mut self,
         now: Instant,
@@ -97,6 +103,7 @@ impl Retest {
         self.due = Some(now + pause.unwrap_or(WHILE_FAILING).min(every));
 
         let message = one_line(last_line);
+        // `gist` is a hash of the message without its times, addresses and IDs.
         let cause = gist(&message);
         let is_news = match &self.last.failure {
             None => true,
@@ -138,6 +145,7 @@ impl Retest {
 /// The pauses between the attempts that must fail before a failure counts.
 fn pauses_after(result: RunResult, exit: &Exit, has_timed_out: bool) -> &'static [Duration] {
     match (result, exit) {
+        // The exit code says that the handler cannot work on this node, so the failure counts at once.
         (RunResult::Fatal, _) => &[],
         // Exit code 75 means a temporary problem.
         (_, Exit::Code(code)) if *code != 75 && !has_timed_out => &PAUSES_REFUSED,

@@ -1,7 +1,7 @@
 //! A run of a handler, ready for the driver to start: its arguments, its environment and its standard input.
 //!
-//! A job or a queue describes what the run is about in a [`RunInput`], which makes the [`Run`] from that. `variables`
-//! writes the environment, and `stdin` the JSON. picored.json(5) describes both for the operator.
+//! A job, or a handler of another mode, describes what the run is about in a [`RunInput`], which makes the [`Run`] from
+//! that. `variables` writes the environment, and `stdin` the JSON. picored.json(5) describes both for the operator.
 
 mod stdin;
 mod variables;
@@ -21,12 +21,13 @@ use crate::time::Instant;
 
 /// The variable that gives a handler the path of `picored-dns`.
 pub const DNS_PROGRAM_VARIABLE: &str = "PICORED_DNS_PROGRAM";
-/// Another variable with the path of `picored-dns`, for a script that can do without the program. A script that names
-/// [`DNS_PROGRAM_VARIABLE`] is refused if the program is missing.
+/// A second variable with the same path, for a script that can also work without `picored-dns`, such as the webhook
+/// handler. Such a script must not use [`DNS_PROGRAM_VARIABLE`], because picored refuses a script that names that
+/// variable if the program is missing.
 pub const POST_PROGRAM_VARIABLE: &str = "PICORED_POST_PROGRAM";
 
-/// What the driver starts. The driver adds PATH, LANG, HOME and the two variables above, starts it in its own session
-/// and closes stdin after [`Run::stdin`].
+/// What the driver starts. The driver adds PATH, LANG, HOME, [`DNS_PROGRAM_VARIABLE`] and [`POST_PROGRAM_VARIABLE`]. It
+/// starts the program in its own session, writes [`Run::stdin`], and closes standard input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Run {
     /// The handler's name, for the log.
@@ -48,14 +49,17 @@ impl Run {
         Self { handler: config.name.clone(), argv: config.run.clone(), env, stdin, user: config.user.clone() }
     }
 
+    /// Sets a variable, replacing any of the same name.
     pub fn set(&mut self, name: &str, value: Box<str>) {
         self.env.retain(|(known, _)| **known != *name);
         self.env.push((name.into(), value));
     }
 
-    /// Takes the changes of `env_file` from `config`. `before` are the names that the file had when the run was built.
+    /// Updates a run that was built before the handler's file of secrets, `env_file`, was read again. `config` has the
+    /// file's new variables, and `before` has the names that the file had when the run was built.
     pub fn update_secrets(&mut self, before: &[Rc<str>], config: &Config) {
-        // Drop the variables of the old file, and those of `env` that the new file overrides.
+        // Drop the old file's variables. Also drop those of the setting `env` that the new file overrides, which
+        // `own_env` lists.
         let secrets = env_file::set(&mut config.secrets.iter().map(|name| &**name));
         let overridden = config.own_env.iter().map(|(name, _)| &**name).filter(|name| secrets.contains(name));
         let outdated = env_file::set(&mut before.iter().map(|name| &**name).chain(overridden));
@@ -79,19 +83,20 @@ pub struct RunInput<'a> {
     pub reason: &'static str,
     /// The run's number. It rises with each run.
     pub generation: u32,
+    /// The number of this attempt, counting from 1.
     pub attempt: u32,
     /// The set to publish, sorted by address.
     pub publish: &'a [Address],
     /// The value of `PICORED_GUARD`.
     pub guard: &'static str,
-    /// The job's record and the change to make; `None` for events.
+    /// The job's record of what is published, and the change to make. `None` for events.
     pub change: Option<(&'a Record, &'a Change)>,
     /// The event, or the one address of a `picored1` call.
     pub about: Option<Occurrence>,
 }
 
 impl<'a> RunInput<'a> {
-    /// A first attempt that publishes nothing.
+    /// The input of a first attempt without addresses or an event. The caller overrides the fields that it needs.
     pub fn new(
         config: &'a Config,
         now: Instant,
@@ -135,11 +140,12 @@ impl<'a> RunInput<'a> {
     }
 }
 
-/// The nodes of a set, sorted; fallback addresses have none.
+/// The nodes that have an address in `set`, sorted. The configured fallback addresses belong to no node.
 pub fn nodes(set: &[Address]) -> Vec<&str> {
     sorted_set(set.iter().map(|entry| &*entry.node).filter(|node| !node.is_empty()).collect())
 }
 
+/// The items, separated by spaces.
 pub fn join(items: impl IntoIterator<Item = impl core::fmt::Display>) -> Box<str> {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(" ").into()
 }

@@ -16,6 +16,7 @@ use crate::safety::ranking::Instance;
 use crate::text::shortened;
 
 impl<'a> RunInput<'a> {
+    /// The JSON, with a line break at its end.
     pub(super) fn stdin(&self) -> Vec<u8> {
         let (addrs4, addrs6) = self.publish.iter().map(|address| address.addr).partition(IpAddr::is_ipv4);
         let input = StdinJson {
@@ -61,6 +62,7 @@ impl<'a> RunInput<'a> {
         }
     }
 
+    /// One of the app's servers, for the list `members`.
     fn member<'b>(&'b self, instance: &'b Instance) -> MemberPart<'b> {
         let member = self.world.member(&instance.node);
         let age = member.map_or(0, |member| self.now.since(member.since).as_secs());
@@ -72,6 +74,8 @@ impl<'a> RunInput<'a> {
             since: self.world.unix_now.saturating_sub(age),
             addrs: &instance.addrs,
             published: instance.addrs.iter().any(|&addr| self.publish.iter().any(|entry| entry.addr == addr)),
+            // The explanation of the check result, or else the other node on which an operator has set a maintenance
+            // for this server.
             why: match (why, &instance.withdrawn_by) {
                 (Some((_, text)), _) => shortened(text, REASON_MAX),
                 (None, Some(by)) => format!("maintenance, said on {by}").into(),
@@ -84,14 +88,17 @@ impl<'a> RunInput<'a> {
 /// The JSON on stdin.
 #[derive(Serialize)]
 struct StdinJson<'a> {
+    /// The version of this format.
     v: u8,
     mode: &'a str,
     app: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     event: Option<&'a str>,
     reason: &'a str,
+    /// The run's number.
     generation: u32,
     attempt: u32,
+    /// Always false here. A test run changes it afterwards.
     dry_run: bool,
     #[serde(rename = "self")]
     self_: SelfPart<'a>,
@@ -99,6 +106,7 @@ struct StdinJson<'a> {
     publish: PublishPart<'a>,
     previous: Option<PreviousPart<'a>>,
     guard: Option<&'a str>,
+    /// The node that the event or the `picored1` call is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     about: Option<AboutPart<'a>>,
     members: Vec<MemberPart<'a>>,
@@ -114,12 +122,14 @@ struct ClusterPart<'a> {
     name: &'a str,
     /// The number of members, without those that have left.
     known: usize,
+    /// The number of members that are alive or suspect.
     alive: usize,
     quorum: bool,
     /// How many witnesses answer, such as `2/2`. It is null without witnesses.
     witness: Option<&'a str>,
 }
 
+/// The set to publish.
 #[derive(Serialize)]
 struct PublishPart<'a> {
     nodes: Vec<&'a str>,
@@ -127,6 +137,7 @@ struct PublishPart<'a> {
     addrs6: Vec<IpAddr>,
 }
 
+/// The number and the set of the last successful run.
 #[derive(Serialize)]
 struct PreviousPart<'a> {
     generation: u32,
@@ -140,13 +151,18 @@ struct AboutPart<'a> {
     addrs: &'a [IpAddr],
 }
 
+/// One of the app's servers.
 #[derive(Serialize)]
 struct MemberPart<'a> {
     node: &'a str,
+    /// The member's state in gossip, such as `alive`.
     state: &'a str,
+    /// The app's state on the member, such as `up`.
     app: &'a str,
+    /// Since when the member has had its `state`, in seconds since 1970.
     since: u64,
     addrs: &'a [IpAddr],
+    /// Whether one of its addresses is in the set to publish.
     published: bool,
     why: Cow<'a, str>,
 }

@@ -14,12 +14,14 @@ impl RunInput<'_> {
     pub(super) fn variables(&self) -> Variables {
         let mut env = Variables::new();
         self.add_common_variables(&mut env);
+        // The run is about one event, or about the one address of a `picored1` call.
         if let Some(about) = &self.about {
             put(&mut env, "PICORED_NODE", (*about.node).into());
             put(&mut env, "PICORED_ADDR", join(about.addrs.iter().find(|addr| addr.is_ipv4())));
             put(&mut env, "PICORED_ADDR6", join(about.addrs.iter().find(|addr| addr.is_ipv6())));
             put(&mut env, "PICORED_STATE", about.server_state().into());
         }
+        // The run is that of a job, which adds and removes addresses.
         if let Some((_, change)) = self.change {
             put(&mut env, "PICORED_ADD", join(change.add.iter().map(|address| address.addr)));
             put(&mut env, "PICORED_REMOVE", join(change.remove.iter().map(|address| address.addr)));
@@ -49,6 +51,7 @@ impl RunInput<'_> {
         put(env, "PICORED_ATTEMPT", self.attempt.to_string().into());
         put(env, "PICORED_SELF", self.world.node.into());
         put(env, "PICORED_CLUSTER", self.world.cluster.into());
+        // A test run changes this afterwards.
         put(env, "PICORED_DRY_RUN", "0".into());
     }
 }

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::dns::records::{Family, Record};
 
-/// The only TTL that a proxied record can have.
+/// Cloudflare's value for "automatic". It is the only TTL that a record can have if it is *proxied*, which means that
+/// its visitors go through Cloudflare's servers.
 const TTL_AUTOMATIC: u32 = 1;
 
 /// The field `success` of an answer. The answer to DELETE does not always have it.
@@ -35,6 +36,7 @@ struct ResultInfo {
 pub struct ApiZone {
     pub id: String,
     pub name: String,
+    /// The zone's state, such as `active`.
     pub status: Option<String>,
 }
 
@@ -44,6 +46,7 @@ pub struct ApiRecord {
     pub name: String,
     #[serde(rename = "type")]
     pub kind: String,
+    /// The record's value, such as its address.
     pub content: Option<String>,
     pub ttl: Option<u32>,
     pub proxied: Option<bool>,
@@ -60,6 +63,7 @@ pub struct NewRecord<'a> {
     pub proxied: bool,
 }
 
+/// The body of a refusal.
 #[derive(Deserialize)]
 struct Errors {
     errors: Vec<ApiError>,
@@ -69,10 +73,12 @@ struct Errors {
 struct ApiError {
     code: Option<u32>,
     message: Option<String>,
+    /// The errors that have caused this one.
     error_chain: Option<Vec<ApiError>>,
 }
 
 impl<T> List<T> {
+    /// The number of pages in the whole list. It is 1 if the answer does not say.
     pub fn pages(&self) -> u32 {
         match self.result_info {
             Some(ResultInfo { total_pages: Some(pages), .. }) => pages,
@@ -85,7 +91,7 @@ impl<T> List<T> {
 }
 
 impl ApiRecord {
-    /// `None` for a type of record that does not matter here.
+    /// Converts the record. `None` for a type of record that does not matter here.
     pub fn into_record(self) -> Option<Record> {
         let record =
             Record::parse(&self.name, &self.kind, self.content.as_deref().unwrap_or_default(), self.ttl)?;
@@ -94,6 +100,7 @@ impl ApiRecord {
 }
 
 impl<'a> NewRecord<'a> {
+    /// An address record that is behind Cloudflare's proxy.
     pub fn proxied(name: &'a str, content: IpAddr) -> Self {
         Self { kind: Family::of(content).as_str(), name, content, ttl: TTL_AUTOMATIC, proxied: true }
     }

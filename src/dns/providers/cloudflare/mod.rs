@@ -1,8 +1,9 @@
 //! The adapter for the Cloudflare API v4 (developers.cloudflare.com/api/resources/dns).
 //!
-//! It writes one record at a time (`writes.rs`). The batch call is not atomic on the name servers either, and one refused
-//! record would stop the removal of a failed server's address. `zones.rs` finds the zones, and `proxy.rs` keeps a name
-//! behind Cloudflare's proxy while its records change.
+//! It writes one record at a time (`writes.rs`). The API also has a call for a whole batch, which is not used: the name
+//! servers would still show its changes one by one, and a single refused record would fail the batch, including the
+//! removal of a failed server's address. `zones.rs` finds the zones, and `proxy.rs` keeps a name behind Cloudflare's
+//! proxy while its records change.
 
 mod json;
 mod proxy;
@@ -50,6 +51,7 @@ struct Cloudflare<'a> {
     zone_id: Option<String>,
 }
 
+/// Checks the settings that only Cloudflare has, and returns the adapter.
 pub fn connect<'a>(
     api: &'a Api<'a>,
     settings: &Settings,
@@ -83,6 +85,8 @@ impl Provider for Cloudflare<'_> {
     }
 
     fn read(&self, zone: &Zone, names: &[String]) -> Result<Vec<Record>> {
+        // `read_names` calls this for each page, counting from 1. It passes either one name, or `None` for the whole
+        // zone.
         read_names(names, |name, number| {
             let filter = name.map(|name| format!("name.exact={name}&")).unwrap_or_default();
             let path = format!("{}?{filter}per_page=100&page={number}", records_path(zone));
@@ -113,11 +117,13 @@ impl Provider for Cloudflare<'_> {
     }
 
     fn test_token(&self, update: &Update<'_>) -> Result<String> {
+        // An ID of 32 zeros is well-formed, and no record has it.
         self.api.test_by_deleting(&format!("{}/{:032}", records_path(update.zone), 0))
     }
 }
 
 impl Cloudflare<'_> {
+    /// Gets one page of a list.
     fn list<T: DeserializeOwned>(&self, path: &str) -> Result<List<T>> {
         self.accepted(self.api.ask(Method::Get, path)?)?.parse()
     }
@@ -130,6 +136,7 @@ impl Cloudflare<'_> {
         }
     }
 
+    /// Turns HTTP 404 for a zone's records into an error about an unknown zone.
     fn explain_404(&self, zone: &Zone, error: Error) -> Error {
         if !error.is_not_found() {
             return error;
@@ -158,5 +165,6 @@ fn record_path(zone: &Zone, record: &Record) -> String {
 
 /// Whether `text` is a valid identifier, and so is safe to put into a URL.
 fn is_id(text: &str) -> bool {
+    // `consists_of` allows letters and digits, plus the characters in its second argument.
     (1..100).contains(&text.len()) && consists_of(text, "")
 }

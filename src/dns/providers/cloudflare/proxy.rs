@@ -1,9 +1,12 @@
 //! Keeps a name behind Cloudflare's proxy while its records are replaced.
 //!
 //! The visitors of a *proxied* name go through Cloudflare's servers. A name is proxied as long as one of its A or AAAA
-//! records is (dns/proxy-status, "Mix proxied and unproxied"). So deleting its only proxied record would turn the proxy
-//! off, and no later run could tell that it had been on. Therefore a new record of a proxied name is proxied too, and
-//! before a proxied record is deleted, the proxy is *passed on* to one that stays.
+//! records is (see "Mix proxied and unproxied" in Cloudflare's documentation, dns/proxy-status). So deleting its only
+//! proxied record would turn the proxy off, and no later run could tell that it had been on. Therefore a new record of
+//! a proxied name is proxied too, and before a proxied record is deleted, the proxy is *passed on* to one that stays.
+//!
+//! `update.original` has the zone's records as this run first read them, and `update.records` has them with the run's
+//! writes applied.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +18,8 @@ use crate::dns::records::Record;
 use crate::dns::update::{Provider, Update};
 
 impl Cloudflare<'_> {
-    /// Whether `name` was proxied when this run began. If it had no address then, what was remembered counts.
+    /// Whether `name` was proxied when this run began. If it had no address then, the answer is what `remember_proxy`
+    /// noted when its last record was deleted.
     pub(super) fn is_name_proxied(&self, update: &Update<'_>, name: &str) -> bool {
         if addresses_of(name, &update.original).next().is_none() {
             return self.was_proxied(name);
@@ -25,7 +29,8 @@ impl Cloudflare<'_> {
 
     /// Makes sure that the deletion of `leaving` will not turn the proxy off. After an error, `leaving` has to stay.
     pub(super) fn keep_proxy_without(&self, update: &mut Update<'_>, leaving: &Record) -> Result<()> {
-        // This run may have proxied it since the plan was made.
+        // `leaving` is the record as it was when the plan was made. This run may have turned its proxy on since, so
+        // look it up again.
         let is_proxied = update.records.iter().any(|known| known.is_same(leaving) && known.is_proxied);
         let is_last = addresses_of(&leaving.name, &update.records).all(|known| known.is_same(leaving));
 
@@ -37,17 +42,19 @@ impl Cloudflare<'_> {
         Ok(())
     }
 
-    /// Turns the proxy on for another record of the name, unless the best choice has it already.
+    /// Chooses a successor among the name's other records, and turns its proxy on if it is off.
     fn pass_proxy_on(&self, update: &mut Update<'_>, leaving: &Record) -> Result<()> {
         let name = &leaving.name;
-        // Someone else may have added the record that this run wanted to add, and without the proxy.
+        // `is_disturbed` means that a write has found the zone different from what this run assumed. Someone else may
+        // have added the record that this run wanted to add, and without the proxy. So the records are read again.
         let records = if update.is_disturbed {
             self.read(update.zone, core::slice::from_ref(name))?
         } else {
             update.records.clone()
         };
 
-        // A wanted record comes first, because another handler may be deleting those of the other type right now.
+        // Prefer a record whose address is wanted, and then one that is proxied already. Any other record may be about
+        // to be deleted by another handler, which manages the other type (A or AAAA).
         let others = addresses_of(name, &records).filter(|other| !other.is_same(leaving));
         let successor = others.max_by_key(|other| (update.task.wanted.has(other), has_proxy(other)));
         let Some(successor) = successor.filter(|successor| !has_proxy(successor)) else { return Ok(()) };

@@ -32,6 +32,7 @@ impl Cloudflare<'_> {
             }
         }
 
+        // Group the zones by name, and keep one of each group.
         all.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(all
             .chunk_by(|one, other| one.name == other.name)
@@ -39,10 +40,13 @@ impl Cloudflare<'_> {
             .collect())
     }
 
+    /// Asks for the zone with exactly this name.
     pub(super) fn zone_named(&self, name: &str) -> Result<Option<Zone>> {
         let mut found = self.list::<ApiZone>(&format!("/zones?name={name}&per_page=50"))?.result;
 
-        // The answer spells an international name in Unicode, which is not decoded here. So all must be the same zone.
+        // An international name is asked for in Punycode (`xn--…`), but the answer spells it in Unicode. This code
+        // cannot convert between the two. So it accepts any name that is not ASCII, provided that all zones in the
+        // answer have the same name.
         if is_international(name) && found.iter().any(|zone| zone.name != found[0].name) {
             return Ok(Some(ambiguous(name)));
         }
@@ -69,6 +73,7 @@ fn choose(name: &str, same_name: &[ApiZone]) -> Option<Zone> {
     }
 }
 
+/// A zone whose `flaw` tells the operator that its name is ambiguous.
 fn ambiguous(name: &str) -> Zone {
     let advice = "limit it to one account, or set DNS_ZONE and CLOUDFLARE_ZONE_ID";
     Zone { flaw: Some(format!("the token sees more than one zone {name}: {advice}")), ..Zone::named(name) }
