@@ -28,7 +28,8 @@ use running::drive;
 /// The internal command that runs the detached daemon: `__daemon CONFIG`.
 pub const DETACHED: &str = "__daemon";
 
-/// Runs the daemon and returns the exit code. `socket` is the value of `--socket`.
+/// Runs the daemon and returns the exit code. `socket` is the value of `--socket`. `parsers` parses the configuration
+/// and the state file.
 pub fn run(config_path: &Path, socket: Option<&Path>, parsers: Parsers) -> u8 {
     let (Ok(code) | Err(code)) = serve(config_path, socket, parsers);
     code
@@ -44,21 +45,26 @@ pub fn run_detached(config_path: &Path, parsers: Parsers) -> u8 {
 
 /// Starts the daemon and runs it. Both variants hold the exit code; `Err` means that it did not start.
 fn serve(config_path: &Path, socket: Option<&Path>, parsers: Parsers) -> Result<u8, u8> {
-    // Exceeding a file size limit should fail the write, not kill the process. The handler outlives `Signals`.
+    // A write beyond the limit on file size (`ulimit -f`) raises SIGXFSZ, which would kill the process. With a signal
+    // handler, the write only fails. The handler stays installed after `Signals` is dropped.
     drop(Signals::new([Signal::XFSZ.as_raw()]));
     let program = program::path();
     program::name_process(&program);
+    // Collect the exited children from before a restart.
     children::reap_inherited();
     let config_file = ConfigFile { path: config_path, parsers };
-    // The start-up begins again if the configuration is reloaded, or the host name changes, while it waits for the network.
+    // `Sources::open` may have to wait for the network. If the configuration is reloaded or the host name changes
+    // meanwhile, the start-up begins again. The poller is kept for that next round.
     let mut poller = None;
     let (ended, lock) = loop {
         let host_name = files::host_name();
         let mut config = accept_config(parsers.load_config(config_path), config_path, socket)?;
         let logs_to_file = config.log.file.is_some();
+        // Logs why the daemon cannot start, and returns the exit code.
         let not_started = |Failure { code, text }| {
             log::error(LogEvent::NotStarted, &text);
-            // The operator who started the daemon is watching stderr.
+            // If the log is a file, print the error too, because the operator who started the daemon is watching
+            // stderr.
             if logs_to_file { fail(code, &text) } else { code }
         };
         let (lock, mut state) = open_files(&mut config)?;
@@ -68,9 +74,12 @@ fn serve(config_path: &Path, socket: Option<&Path>, parsers: Parsers) -> Result<
             Some(kept) => kept,
             None => Poller::new().map_err(not_started)?,
         };
+        // Open the sockets, which are the event loop's sources, and find the address to advertise.
         match Sources::open(current, config_file, &config, host_name, &join).map_err(not_started)? {
             Opened::StartOver(kept) => poller = Some(kept),
+            // The operator has stopped or restarted the daemon while it waited for the network.
             Opened::Ended(ended) => break (ended, lock),
+            // `drive` runs the event loop, and returns when the daemon ends.
             Opened::Ready(sources, advertise) => {
                 config.agent.membership.advertise = advertise;
                 break (drive(config_file, config, saved, state, *sources).map_err(not_started)?, lock);
@@ -78,7 +87,8 @@ fn serve(config_path: &Path, socket: Option<&Path>, parsers: Parsers) -> Result<
         }
     };
     let code = finish(ended.how, &program);
-    // The lock goes first, because a client that waits for the exit may start the next daemon at once.
+    // Release the state file's lock before closing the clients' connections. `picored stop` returns when its connection
+    // closes, and the next daemon may be started at once.
     drop(lock);
     drop(ended.clients);
     Ok(code)
@@ -91,7 +101,8 @@ pub fn accept_config(
     socket: Option<&Path>,
 ) -> Result<Config, u8> {
     let config = loaded.map_err(|failure| fail(exit::CONFIGURATION, &failure.text(", not started")))?;
-    // Warn only when the daemon really starts. Otherwise cron would send a mail every minute.
+    // This warning is given here, when the daemon really starts. `run --cron` runs every minute, and cron would mail
+    // each warning.
     if socket.is_some_and(|socket| socket != Path::new(&*config.control)) {
         complain(&format!(
             "run ignores --socket, and listens at {}; to change that, set \"control\" in {}",
@@ -102,10 +113,12 @@ pub fn accept_config(
     Ok(config)
 }
 
-/// Returns the peers that decide which address to advertise: those in `join`, and at most one from the state file.
+/// Returns the peers from which the driver detects the address to advertise: those in `join`, and at most one from the
+/// state file.
 ///
-/// A machine with a private default route advertises its public address only if all of these are public. So one saved peer
-/// with a private address is added, which keeps a cluster that formed on a private network there.
+/// Take a machine whose default route uses a private address, but which also has a public one. It advertises the public
+/// address only if all these peers are public. So one saved peer with a private address is added, if there is one. A
+/// cluster that has formed on a private network then stays on that network.
 fn known_peers(config: &Config, saved: Option<&Saved>) -> Vec<Target> {
     let private = saved.iter().flat_map(|saved| saved.membership.addrs()).find(|addr| is_private(addr.ip()));
     config.agent.membership.join.iter().cloned().chain(private.map(Target::Addr)).collect()

@@ -16,23 +16,29 @@ impl Agent {
         self.membership.poll_transmit(now, buf)
     }
 
+    /// Returns the next task for the driver. The agent's own actions come before those of the membership layer.
     pub fn poll_action(&mut self) -> Option<Action> {
         let mut action = queue::pop(&mut self.actions);
         if let Some(Action::Reply { line, .. }) = &mut action {
+            // A reply may quote other nodes' text, which must not control the operator's terminal.
             escape_controls(line);
         }
         action.or_else(|| self.membership.poll_action().map(Action::Membership))
     }
 
-    /// Returns an address to look up for [`Agent::handle_listener`]. A driver that cannot do that need not call this.
+    /// Returns the address of a local check. The driver should ask the kernel whether a socket listens there, and pass
+    /// the answer to [`Agent::handle_listener`]. A driver that cannot ask the kernel need not call this.
     pub fn poll_listener(&self, now: Instant) -> Option<SocketAddr> {
         self.apps.iter().find_map(|own| own.checks.poll_listener(now))
     }
 
     /// When to call [`Agent::handle_timeout`]. The agent remembers the answer, to notice if the driver comes late.
     pub fn next_deadline(&self) -> Option<Instant> {
+        // An app that a reload has removed may still have a check's program that must be killed.
         let apps = self.apps.iter().chain(&self.removed_apps);
         let checks = earliest(apps.map(|own| own.checks.next_deadline()));
+        // A pass that is already needed has been due since the last input. It only waits for `paused_until`, the end of
+        // the pause between two passes.
         let overdue_pass = if self.needs_pass { Some(self.lateness.last_input) } else { None };
         let pass = earliest([overdue_pass, self.next_pass()]);
         let deadline = earliest([
@@ -52,19 +58,26 @@ impl Agent {
 
     /// When a pass is due without any input.
     pub(super) fn next_pass(&self) -> Option<Instant> {
-        let watch = self.membership.next_watch_round();
+        // The next pings of the suspects, for the deadtime rule.
+        let suspect_pings = self.membership.next_watch_round();
         earliest([
             self.delivery.next_deadline(),
             self.rules.next_deadline(),
+            // A decision lasts `until` a hold ends. `overall` is an app's decision for all its handlers together, and
+            // `differing` has those of the handlers that deviate from it.
             earliest(self.decisions.iter().flat_map(|app| &app.differing).map(|(_, job)| job.until)),
             earliest(self.decisions.iter().map(|app| app.overall.until)),
+            // The timers that decide whether this server has an old copy, and whether it announces an app as up.
             earliest(
                 self.apps.iter().flat_map(|own| [own.site_version.deadline(), own.standing.next_deadline()]),
             ),
-            watch,
+            suspect_pings,
+            // When the next server is due back from its maintenance, which the history of uptime records.
             self.history.next_pass,
             self.hand_over.next_deadline(),
+            // The alarm that the servers' configuration files differ.
             self.setup_alarm.next_deadline(),
+            // The timers of the primaries and the standbys.
             self.roles_deadline(),
         ])
     }

@@ -37,6 +37,7 @@ use crate::time::{Date, Instant};
 impl Agent {
     /// Creates an agent that keeps no state file.
     pub fn new(config: Config, seed: Seed, now: Instant) -> Self {
+        // The Unix time is not known yet, there is no saved state, and the server is no newcomer.
         Self::assemble(config, seed, now, Duration::ZERO, None, false).start(now, None)
     }
 
@@ -48,8 +49,12 @@ impl Agent {
         unix: Duration,
         mut saved: Option<Saved>,
     ) -> Self {
+        // A *newcomer* is a new server that stays out of DNS until another server has reached its web port, which is
+        // its *admission*. The set-up asks for that in a *placeholder*: a state file that has no earlier state to
+        // restore.
         let is_newcomer = saved.as_ref().is_some_and(|saved| saved.is_newcomer);
         saved = saved.filter(|saved| !saved.is_placeholder());
+        // The state from another cluster is dropped, because it would bring that cluster's members along.
         let is_foreign = saved.as_ref().is_some_and(|saved| saved.is_of_another_cluster(&config.membership));
         if is_foreign {
             saved = None;
@@ -84,16 +89,20 @@ impl Agent {
             tags: config.tags,
             setup: config.setup,
             addresses: OwnAddresses::default(),
+            // A random number, by which the other nodes see that this node has started again.
             start: seed.rng as u16,
+            // The number of the last release of the sites that this server has got. 0 means none.
             release: saved.as_ref().and_then(|saved| saved.release).unwrap_or(0),
             admission: if is_newcomer { Admission::Awaited } else { Admission::Granted },
         };
         let key_source = KeySource { file: config.keys_file, stored: config.membership.keys.clone() };
 
+        // Restore the handlers' records, the overrides and the voters. The node's first tags must already include the
+        // records and the overrides.
         let mut delivery = Delivery::new(identity.node.clone(), &config.handlers, rng.next_u64(), now);
         let (mut overrides, mut voters) = (Overrides::default(), safety::Saved::default());
         if let Some(saved) = saved {
-            // The first tags must already include the restored records and overrides.
+            // If the file has another node's name, as on a cloned server, drop the parts that belong to that node.
             saved.keep_for(&identity.node);
             delivery.restore(now, unix.as_secs(), core::mem::take(&mut saved.delivery));
             overrides = Overrides::restore(now, Date::new(now, unix), core::mem::take(&mut saved.overrides));
@@ -101,6 +110,8 @@ impl Agent {
         }
         let rules = NodeRules::new(config.safety, &config.membership, voters, now);
 
+        // Build the first tags, and start the membership layer with them. No other member is known yet, so the lists of
+        // members (`retired`, and the argument of `encode`) are empty.
         let source = TagSource {
             identity: &identity,
             apps: &apps,
@@ -109,6 +120,7 @@ impl Agent {
             retired: &[],
             is_leaving: false,
         };
+        // `meta` has the tags that fit into a gossip message. `long` is for those that members must fetch over TCP.
         let tags::Encoded { meta, long, .. } = source.collect().encode(&[]);
         let operator = Operator { overrides, ..Operator::default() };
         let seed = Seed { rng: rng.next_u64(), nonce: seed.nonce };
@@ -160,13 +172,16 @@ impl Agent {
             self.restore(now, saved);
         }
         if !is_in_place {
+            // Tell the rule that detects an old copy about this start.
             for own in &mut self.apps {
                 own.site_version.handle_start(now);
             }
         }
 
+        // Tell the handlers that this node itself has joined.
         let node = self.identity.node.clone();
         self.delivery.handle_member(now, MemberEvent::Join, &node, self.membership.member(&node));
+        // Drop the restored overrides of apps that this node no longer serves, and apply the others.
         self.drop_orphaned_overrides(now);
         self.apply_overrides(now);
         self.after_input(now);

@@ -8,10 +8,13 @@ use super::listener::Listener;
 use super::schedule::{Schedule, Step};
 use super::{Action, CheckConfig, redirect};
 
+/// One of an app's checks.
 pub(super) struct AppCheck {
     /// Identifies the check in an [`Action`] and in the report of its outcome.
     pub(super) number: usize,
+    /// Times the check's runs, and keeps their results.
     pub(super) schedule: Schedule,
+    /// Whether a socket listened at the check's address when the kernel was last asked.
     pub(super) listener: Listener,
     /// The expiry of the certificate that this check has seen last.
     pub(super) certificate: Option<Expiry>,
@@ -24,13 +27,18 @@ impl AppCheck {
         Self { number, schedule, listener: Listener::default(), certificate: None, redirected: None }
     }
 
-    /// Sends later runs to the name that a redirect has led to. A failure, or a redirect back, ends that.
+    /// Decides where the next runs send their request.
+    ///
+    /// If `example.com` has redirected to `www.example.com`, or the reverse, later runs ask that other name directly.
+    /// They return to the configured name after a failure, or if the other name redirects back.
     pub(super) fn remember_redirect(&mut self, outcome: &Outcome) {
         if !outcome.passed() {
             self.redirected = None;
         } else if outcome.remarks().was_redirected {
             self.redirected = match (&self.redirected, &self.schedule.config().target) {
+                // The configured name has redirected to the other one.
                 (None, Target::Http(request)) => Some(redirect::of_other_name(request).into()),
+                // The other name has redirected back to the configured one.
                 _ => None,
             };
         }

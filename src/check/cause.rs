@@ -1,25 +1,25 @@
-//! Why an app is out, as the tag `w.APP`, the state file and `PICORED_WHY` carry it. Other versions read this format.
+//! Writes and reads the *cause*: the text that says why an app is down or in maintenance. It appears in the tag
+//! `w.APP`, in the state file and in the handlers' variable `PICORED_WHY`. Other versions read this format.
 
 use core::fmt;
 
+/// The causes that have a fixed format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause<'a> {
     /// A check has failed `fails` times in a row, and `fall` failures take it down: `2/3 failed: connection refused`.
-    Check {
-        fails: u16,
-        fall: u16,
-        outcome: &'a str,
-    },
-    Maintenance {
-        reason: &'a str,
-    },
+    Check { fails: u16, fall: u16, outcome: &'a str },
+    /// An operator has put the app into maintenance: `maintenance: new kernel`.
+    Maintenance { reason: &'a str },
 }
 
+/// The word before the colon in a [`Cause::Check`].
 const CHECK: &str = "failed";
+/// The word before the colon in a [`Cause::Maintenance`].
 const MAINTENANCE: &str = "maintenance";
 
 impl<'a> Cause<'a> {
-    /// Parses a cause that `Display` has written. Returns `None` for any other cause, which is only text.
+    /// Parses a cause that `Display` has written. Returns `None` for any other text, because a cause may also be free
+    /// text.
     pub fn decode(value: &'a str) -> Option<Self> {
         let (kind, text) = value.split_once(": ")?;
         if kind == MAINTENANCE {

@@ -1,5 +1,8 @@
 //! Combines the results of an app's checks into one state and one set of [`Findings`], whose fields say what each means.
 //! Nothing here changes the app. `state.rs` calls it after every change.
+//!
+//! An app is under *strain* while it fails repeatedly or answers late, but *still answers*: it has recently given a
+//! right answer. A check's *score* keeps track of that. Its *trouble* is the record of its recent failures.
 
 use super::attempt::Outcome;
 use super::schedule::Schedule;
@@ -8,7 +11,8 @@ use super::{App, AppState, Findings};
 use crate::time::{Instant, earliest};
 
 impl App {
-    /// The checks' combined state: down if any is down, up if all are up, and otherwise unknown.
+    /// The checks' combined state: down if any is down, and up if all are up. Otherwise it is unknown, as it is if a
+    /// check cannot be started, or if this node does not serve the app.
     pub(super) fn state_of_checks(&self) -> AppState {
         let any = |state| self.checks.iter().any(|check| check.schedule.state() == state);
         if any(AppState::Down) {
@@ -20,8 +24,10 @@ impl App {
         }
     }
 
-    /// The current findings. The fields `state` and `held` keep their values, because they depend on the hold.
+    /// Computes the current findings. The fields `state` and `held` keep their old values. They depend on the hold,
+    /// which the caller updates afterwards.
     pub(super) fn examine(&self, now: Instant) -> Findings {
+        // The worst level among the checks. `Steady` is the lowest, and means at most one plain outage.
         let level = self.checks().map(|check| check.score().level()).max().unwrap_or_default();
         let still_answers = self.checks_not_up().all(|check| check.score().still_answers(now));
         let is_down = self.state_of_checks() == AppState::Down;
@@ -33,6 +39,7 @@ impl App {
             is_slow: still_answers && self.checks().any(|check| check.score().is_slow()),
             is_flaky: still_answers && level == TroubleLevel::Flaky,
             has_trouble: self.checks().any(|check| check.score().trouble().is_some()),
+            // `has_failed_by_answer` looks at a check's last failure, even if the check has passed since.
             gives_errors: is_down && self.checks_not_up().all(Schedule::has_failed_by_answer),
             is_mismatch: is_down && self.checks_not_up().all(got_wrong_text),
             lacks_text: self.checks().any(Schedule::lacks_text),
@@ -44,16 +51,19 @@ impl App {
         }
     }
 
+    /// The findings as of the last change.
     pub fn findings(&self) -> Findings {
         self.findings
     }
 
-    /// Whether the latest run of a check has failed, even within `grace`.
+    /// Whether the latest run of any check has failed. This includes a failure during `grace`, the time after a start
+    /// in which failures do not count towards the state.
     pub fn has_just_failed(&self) -> bool {
         self.checks().filter_map(Schedule::last).any(|(_, outcome)| outcome.was_tried() && !outcome.passed())
     }
 
-    /// Whether a check is down because of the status or the body that it gets. Its first pass ends that.
+    /// Whether a check has failed `fall` times in a row, the last time with a wrong status or body. This ends as soon
+    /// as that check passes once, although the app may still be down then.
     pub fn answers_wrongly(&self) -> bool {
         self.checks.iter().any(|check| check.schedule.answers_wrongly())
     }

@@ -7,6 +7,7 @@ use super::App;
 use super::schedule::Schedule;
 use crate::time::{Instant, earliest};
 
+/// The sum of the checks' estimates.
 #[derive(Default)]
 pub(super) struct FailedTime {
     total: Duration,
@@ -15,12 +16,13 @@ pub(super) struct FailedTime {
 }
 
 impl App {
-    /// Estimates how long the app has failed its visitors while its port was open. Each run counts as a sample.
+    /// The estimated total time for which the app has failed its visitors while its port was open.
     pub fn failed_time(&self) -> Duration {
         self.failed_time.total
     }
 
-    /// Adds the time since the last result of a check that keeps failing, instead of waiting for its next one.
+    /// Brings the total up to `now` during an outage. Normally the total only grows when a check has a result. This
+    /// also adds the time since the last result of each check that keeps failing.
     pub fn count_outage_until(&mut self, now: Instant) {
         for check in &mut self.checks {
             check.schedule.count_outage_until(now);
@@ -40,6 +42,8 @@ impl App {
             let failed = check.schedule.take_failed_time();
             if !failed.is_zero() {
                 let FailedTime { total, grew_at } = &mut self.failed_time;
+                // With several checks, add no more than the time that has passed since the total last grew. Otherwise
+                // two checks would count the same outage twice.
                 *total += if is_single { failed } else { failed.min(now.since(*grew_at)) };
                 *grew_at = now;
             }

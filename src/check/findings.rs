@@ -1,7 +1,7 @@
 //! What an app's checks have found, and the words for it. Nothing here depends on the other servers.
 //!
-//! Four flags describe an app that does not simply pass or fail. Each is narrower than the one before, except that the last
-//! two are independent of each other:
+//! Four flags describe an app that neither simply passes nor simply fails. `is_strained` is a special case of
+//! `has_trouble`. `is_slow` and `is_flaky` are both special cases of `is_strained`, and can be set together.
 //!
 //! - `has_trouble`: some failure is on record. One is enough, and the app may be fine again, or broken.
 //! - `is_strained`: the failures recur or the answers are late, and the app still gives right answers.
@@ -16,7 +16,8 @@ use crate::encoding::names::names;
 /// The combined results of an app's checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// The state that results from `rise`, `fall`, `flaky` and `hold_up`. Overrides do not affect it.
+    /// The app's state by its checks. It includes the hold, and the rule that a flaky app counts as down. An operator's
+    /// override does not affect it.
     pub state: AppState,
     /// Why the app still counts as down although its checks pass again.
     pub held: Option<Held>,
@@ -35,26 +36,26 @@ pub struct Findings {
     pub gives_errors: bool,
     /// The app is down, and every check that is not up last got a 2xx status with the wrong body.
     pub is_mismatch: bool,
-    /// A page lacks the text that its check expects. This is set when the check goes down for that reason. It is also set
-    /// when the check passes without the text, which it may while no server has it. A pass with the text clears it.
+    /// A page lacks the text that its check expects. Either the check has gone down for that reason, or it was allowed
+    /// to pass because no server of the site has the text. The flag is cleared when the check finds the text again.
     pub lacks_text: bool,
     /// A check that is not up has last found its port closed.
     pub is_closed: bool,
-    /// The latest run of a check has failed, even within `grace`.
+    /// The latest run of a check has failed. This includes the time just after a start, in which failures do not count.
     pub has_just_failed: bool,
     /// The last success of a check took much longer than usual, as it does under load.
     pub is_busy: bool,
     pub trend: Trend,
 }
 
-/// Whether an app with recent trouble passes or fails right now. `Mixed` means that its results alternate, so that the last
-/// few prove nothing. The app has the worst trend of its checks.
+/// Whether an app with recent trouble passes or fails right now. The app has the worst trend of its checks.
 ///
-/// Reports show the trend, and the ranking reads it for a server under strain. It does not change the verdict for DNS,
-/// which waits for more proof.
+/// The trend appears in reports, and the ranking reads it for a server under strain. The trend does not change the
+/// instance's verdict, because a change of DNS needs more proof than the last few results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trend {
     Passes,
+    /// Passes and failures alternate, so the last few results prove nothing.
     #[default]
     Mixed,
     Fails,
@@ -63,20 +64,20 @@ pub enum Trend {
 /// Why an app still counts as down although its checks pass again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Held {
-    /// `hold_up` has not passed yet.
+    /// The checks have not yet passed for as long as the setting `hold_up` asks.
     ForHoldUp,
-    /// `hold_up` has passed, but the hold is longer because the app has flapped.
+    /// The time of `hold_up` is over, but the hold is longer because the app has flapped.
     ForFlaps,
 }
 
 names! {
-    /// The value of the tag `w.s.APP` and of the field `strain`. The rules only ask whether an app has one.
+    /// The kind of strain that an instance is under, as the tag `w.s.APP` and the replies' field `strain` give it.
     pub enum Strain {
-        /// The app is under strain, and neither of the other two applies.
+        /// The app is under strain, but is neither `Flaky` nor `Kept`.
         Suspected = "suspected",
         /// The app is out of DNS because it fails too large a share of its checks.
         Flaky = "flaky",
-        /// The app stays in DNS although it has failed.
+        /// The app has failed its checks, but still answers and is kept in DNS, as during an overload.
         Kept = "kept",
     }
 }

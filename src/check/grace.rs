@@ -19,14 +19,19 @@ impl App {
         now >= self.grace_until
     }
 
-    /// Whether the app needs no `grace` after a restart of picored: it is up, or has no result yet and no `grace` left.
+    /// Whether the app is past its own start, so that it would need no new grace if only picored restarted. That is so
+    /// if it is up. It is also so if its grace is over and the checks have no result yet.
     pub fn has_started(&self, now: Instant) -> bool {
+        // `hold.shown()` is the app's state without any override.
         let is_unchecked = self.has_instance() && self.hold.shown() == AppState::Unknown;
         self.is_healthy() || (is_unchecked && self.failures_count(now))
     }
 
-    /// Continues with the strain that earlier checks have found, as after a restart of picored.
+    /// Carries a known strain over to checks that have no results yet, after a restart of picored or a reload.
+    /// Otherwise an overloaded app would look as if it had never failed. This also ends the grace.
     pub fn resume(&mut self, now: Instant, strain: Strain) {
+        // A check has only two levels of strain: `Flaky` if it fails too large a share of its runs, and else
+        // `Suspected`.
         let level = if strain == Strain::Flaky { TroubleLevel::Flaky } else { TroubleLevel::Suspected };
         for check in &mut self.checks {
             check.schedule.resume(now, level);

@@ -1,6 +1,6 @@
 //! Flap damping: a recovered instance is reported as up only after it has been stable for a while.
 //!
-//! That wait is the hold. It lasts `hold_up`, and doubles with each flap. In this file, `verdict` is what the checks say
+//! That wait is the hold. It lasts `hold_up`, and doubles with each flap. In this file, `checked` is what the checks say
 //! now, and `shown` is what the node reports. For example, with a `hold_up` of 30 s, an app that passes again stays shown
 //! as down for 30 s. If it fails again soon and recovers, it waits for 60 s.
 
@@ -12,12 +12,13 @@ use crate::time::{Instant, flap};
 /// The combined check result with `hold_up` applied.
 #[derive(Debug, Default)]
 pub struct Hold {
+    /// The state that the node reports.
     shown: AppState,
     /// The checks pass again, but the instance is reported as down until this time.
     until: Option<Instant>,
     /// When the hold would end if the instance had not flapped. It is cleared once that time has passed.
     hold_up_until: Option<Instant>,
-    /// Whether the instance has been up since the start. The first time needs no hold.
+    /// Whether the instance has been up since picored started. When it comes up for the first time, it is not held.
     was_up: bool,
     /// How many times in a row the instance went down again while it was held, or soon after it had returned.
     flaps: u32,
@@ -27,15 +28,15 @@ pub struct Hold {
 
 impl Hold {
     /// Applies the combined check result. Call this whenever it may have changed, and at [`Hold::next_deadline`].
-    pub fn update(&mut self, now: Instant, verdict: AppState, hold_up: Duration) {
+    pub fn update(&mut self, now: Instant, checked: AppState, hold_up: Duration) {
         if self.hold_up_until.is_some_and(|until| until <= now) {
             self.hold_up_until = None;
         }
-        match (verdict, self.until) {
+        match (checked, self.until) {
             (AppState::Up, _) if self.shown == AppState::Up => {}
             // The instance has just recovered, so a hold begins.
             (AppState::Up, None) if self.was_up => {
-                let hold = self.hold(now, hold_up);
+                let hold = self.begin_hold(now, hold_up);
                 if hold.is_zero() {
                     self.show_up(now);
                 } else {
@@ -45,17 +46,21 @@ impl Hold {
             }
             // The hold goes on, unless `hold_up` has become zero meanwhile.
             (AppState::Up, Some(until)) if now < until && !hold_up.is_zero() => {}
+            // The hold is over, or the instance is up for the first time.
             (AppState::Up, _) => self.show_up(now),
             (AppState::Down, _) => self.show_down(now),
-            // New checks have no result yet. Keep the reported state, but restart the hold.
+            // New checks have no result yet. Keep the reported state, and drop any hold. A new hold begins when they
+            // pass.
             (AppState::Unknown | AppState::Maint, _) => self.until = None,
         }
     }
 
+    /// Why the instance is held, or `None` if it is not.
     pub fn held(&self) -> Option<Held> {
         self.until.map(|_| if self.hold_up_until.is_some() { Held::ForHoldUp } else { Held::ForFlaps })
     }
 
+    /// When the hold ends, or earlier when its reason changes from `hold_up` to the flaps.
     pub fn next_deadline(&self) -> Option<Instant> {
         let until = self.until?;
         Some(self.hold_up_until.unwrap_or(until))
@@ -91,6 +96,8 @@ impl Hold {
         self.shown = AppState::Up;
     }
 
+    /// Reports the instance as down. If it was up or held, this is a new outage, and a flap if the last change was
+    /// recent.
     fn show_down(&mut self, now: Instant) {
         if self.shown == AppState::Up || self.until.is_some() {
             self.flaps = if self.changed_recently(now) { self.flaps.saturating_add(1) } else { 0 };
@@ -100,14 +107,16 @@ impl Hold {
         self.shown = AppState::Down;
     }
 
-    /// Returns the length of the hold for an instance that has just recovered.
-    fn hold(&mut self, now: Instant, hold_up: Duration) -> Duration {
+    /// Returns the length of the hold for an instance that has just recovered. Flaps that are long past are forgotten
+    /// first.
+    fn begin_hold(&mut self, now: Instant, hold_up: Duration) -> Duration {
         if !self.changed_recently(now) {
             self.flaps = 0;
         }
         flap::hold(hold_up, self.flaps)
     }
 
+    /// Whether the last change is so recent that a new outage counts as a flap.
     fn changed_recently(&self, now: Instant) -> bool {
         self.changed_at.is_some_and(|at| now.since(at) < flap::WINDOW)
     }

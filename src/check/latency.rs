@@ -2,15 +2,19 @@
 
 use core::time::Duration;
 
-/// After a slower response, the usual time rises by the difference divided by this. After a faster one, it drops at
-/// once.
+/// After a response that is slower than usual, the usual time rises by only 1/32 of the difference. After a faster
+/// response, the usual time drops to that response's time at once.
 const RISE_DIVISOR: u32 = 32;
-/// The least delay that counts as high. A small machine causes shorter ones now and then.
+/// A response must take at least this much longer than usual to count as slow. A small machine causes shorter delays
+/// now and then, even without load.
 const MARGIN_MIN: Duration = Duration::from_millis(500);
 
+/// The response times of one check.
 #[derive(Debug, Default)]
 pub struct Latency {
+    /// The usual response time. It is `None` until the first success.
     usual: Option<Duration>,
+    /// Whether the last success took much longer than usual.
     is_high: bool,
 }
 

@@ -1,6 +1,7 @@
 //! Notices that a check's listening socket has gone or is back, so that the check need not wait for its interval.
 //!
-//! The driver asks the kernel. The answer only moves a check forward, and never counts as a result.
+//! A *lookup* is the driver's question to the kernel whether a socket listens at an address. Its answer can only make a
+//! check run earlier. It never counts as a result of the check.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -25,10 +26,12 @@ struct ListenerLookup {
 }
 
 impl App {
-    /// Returns an address for which [`App::handle_listener`] is due. This has no deadline, so it causes no wake-up.
+    /// Returns an address that is due for a lookup, whose answer goes to [`App::handle_listener`]. Lookups have no
+    /// timer. They are only made when the daemon is awake anyway.
     pub fn poll_listener(&self, now: Instant) -> Option<SocketAddr> {
-        let due = self.config.checks.iter().zip(&self.checks);
-        due.filter(|(_, check)| check.listener.is_due(now, &check.schedule))
+        let checks = self.config.checks.iter().zip(&self.checks);
+        checks
+            .filter(|(_, check)| check.listener.is_due(now, &check.schedule))
             .find_map(|(config, _)| config.listener)
     }
 
@@ -46,11 +49,12 @@ impl Listener {
     /// Whether to ask the kernel again.
     pub fn is_due(&self, now: Instant, check: &Schedule) -> bool {
         let Some(ListenerLookup { at, exists }) = self.last else { return true };
-        // A check can pass without a listener, for example through a port that is forwarded to a container. If the last
-        // lookup found none although the run before it had passed, further lookups tell nothing. So they pause until the
-        // check has run again.
-        let is_useless =
-            !exists && check.last().is_some_and(|(ran_at, outcome)| outcome.passed() && ran_at <= at);
+        // A check can pass without a local listener, for example through a port that is forwarded to a container. That
+        // seems to be the case if the check has passed, and a later lookup has found no listener. More lookups would
+        // tell nothing then, so they pause until the check has run again.
+        let passed_before_lookup =
+            check.last().is_some_and(|(ran_at, outcome)| outcome.passed() && ran_at <= at);
+        let is_useless = passed_before_lookup && !exists;
         !is_useless && now.since(at) >= LOOKUP_EVERY
     }
 

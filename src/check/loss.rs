@@ -1,16 +1,20 @@
 //! Estimates the *loss*: for how long an app has failed its visitors while its port was open.
 //!
-//! Only one check's results are known, so each run is taken as a sample of what visitors got. Its *weight* is the time from
-//! the start of the previous run to its own start. If runs start at 0 s, 10 s and 12 s and only the last fails, 2 s count
-//! as failed. The weight is fixed before the result is known, so it does not distort the estimate that a failing check runs
-//! more often. The time that a failed run has spent waiting for its answer counts as failed too.
+//! picored does not see the visitors' requests, so each run of a check is taken as a sample of what visitors got. The
+//! run's *weight* is the time that it stands for: from the start of the previous run to its own start. If runs start at
+//! 0 s, 10 s and 12 s and only the last fails, 2 s count as failed.
+//!
+//! A failing check runs more often than a passing one. That does not inflate the estimate, because each of those runs
+//! has a smaller weight. The time that a failed run has spent waiting for its answer counts as failed too.
 
 use core::time::Duration;
 
 use crate::time::Instant;
 
+/// Adds up the loss that one check sees.
 #[derive(Debug, Default)]
 pub struct LossMeter {
+    /// When the last recorded run started.
     last_started: Option<Instant>,
     /// The time that the last run stands for, if it was [`Visit::CutShort`]. The next run decides whether it counts as
     /// failed.
@@ -24,13 +28,15 @@ pub struct LossMeter {
 /// What a visitor would have got in place of a run. Visitors wait for twice the check's timeout.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Visit {
-    /// The visitor would have got the page in time. A run that does not count is also recorded as this.
+    /// The visitor would have got the page in time. This also stands for a run that must not add to the loss, such as
+    /// one that found the port closed.
     Served,
     /// The visitor would have got the page, but after the check's timeout.
     ServedLate,
-    /// The run was given up at its timeout, when a visitor would still have waited. If the next run is served late, this
-    /// one probably would have been too, and does not count. Otherwise it counts as failed.
+    /// The check gave up at its timeout, but a visitor would have waited longer, so the result is open. If the next run
+    /// is `ServedLate`, this one probably was only late too, and adds no loss. Otherwise it counts as failed.
     CutShort,
+    /// The visitor would have got an error, or no answer.
     Failed,
 }
 
@@ -43,6 +49,7 @@ impl LossMeter {
         let weight = started.since(before).min(weight_max);
 
         self.has_just_failed = matches!(visit, Visit::Failed | Visit::CutShort);
+        // Settle the previous run, if it was cut short.
         let undecided = core::mem::take(&mut self.undecided);
         if visit != Visit::ServedLate {
             self.failed += undecided;

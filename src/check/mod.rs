@@ -85,7 +85,7 @@ pub struct App {
     config: Config,
     /// One for each check of the configuration, in its order.
     checks: Vec<AppCheck>,
-    /// Removed checks whose programs have not exited yet.
+    /// Checks that a reload has removed, and whose programs have not exited yet.
     retired: Vec<AppCheck>,
     /// The number that the next new check gets.
     next_number: usize,
@@ -93,9 +93,12 @@ pub struct App {
 
     /// Failures do not count before this time, because the app may still be starting.
     grace_until: Instant,
-    /// Whether a page passes without its expected text. That is so while no server has the text.
+    /// Whether a check passes although its page lacks the expected text. The agent sets this while no server of the
+    /// site has the text.
     ignores_text: bool,
+    /// What the checks' results amount to, as of the last change.
     findings: Findings,
+    /// Keeps a recovered app down until it has been stable for a while.
     hold: Hold,
     /// The state that the operator has set, if any.
     forced: Option<Forced>,
@@ -105,9 +108,12 @@ pub struct App {
     since: Instant,
     /// The text that [`App::failure`] returns.
     failure: Option<Box<str>>,
+    /// For how long the app has failed its visitors, for the history of uptime.
     failed_time: FailedTime,
 
+    /// The tests of the certificates for the site's DNS names.
     names: Names,
+    /// Reads which release of the site this server has.
     version: version::VersionReader,
 }
 
@@ -118,6 +124,7 @@ impl App {
         app
     }
 
+    /// Starts the runs that are due, and ends those that are overdue.
     pub fn handle_timeout(&mut self, now: Instant) {
         let failures_count = self.failures_count(now);
         for check in &mut self.checks {
@@ -126,6 +133,7 @@ impl App {
             }
         }
         for check in &mut self.retired {
+            // A removed check only waits for its program to exit, so its failures do not count (`false`).
             if let Some(step) = check.schedule.handle_timeout(now, false) {
                 self.actions.push_back(check.action(step));
             }
@@ -133,7 +141,8 @@ impl App {
         self.update_state(now);
     }
 
-    /// Handles the end of an attempt. The outcome of an aborted attempt is ignored.
+    /// Handles the end of an attempt. `check` is the number from [`Action::Start`]. The outcome of an aborted attempt
+    /// is ignored.
     pub fn handle_attempt(&mut self, now: Instant, check: usize, mut outcome: Outcome) {
         if check == NAME_TEST {
             return self.names.handle_result(now, &outcome);
@@ -150,6 +159,8 @@ impl App {
         self.retired.retain(|retired| retired.number != check);
         if let Some(index) = self.checks.iter().position(|known| known.number == check) {
             self.checks[index].remember_redirect(&outcome);
+            // A success shows that the web server runs, so this is the moment for the further tests. The release is
+            // only read after the app's first check.
             if outcome.passed() {
                 self.test_names(now, index, outcome.remarks());
             }
@@ -172,6 +183,8 @@ impl App {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
+        // Besides the checks, three things end by time: the hold, an operator's override, and the time for which a
+        // failing app counts as strained rather than broken.
         let checks =
             self.checks.iter().chain(&self.retired).map(|check| Some(check.schedule.next_deadline()));
         earliest(checks.chain([self.hold.next_deadline(), self.forced_until(), self.strain_until()]))

@@ -11,6 +11,7 @@ use core::time::Duration;
 use super::attempt::{Expiry, HttpTarget, Outcome, Remarks, Target};
 use crate::time::Instant;
 
+/// The DNS names of a site.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Config {
     /// The names that handlers publish the app under, in lower case and without a final dot.
@@ -20,11 +21,13 @@ pub struct Config {
 }
 
 impl Config {
+    /// The published names that get a test.
     pub fn tested(&self) -> impl Iterator<Item = &str> {
         self.published.iter().filter(|name| !self.untested.contains(name)).map(|name| &**name)
     }
 
-    /// Whether `request` asks for the site. A check of another name may go to a server that visitors never see.
+    /// Whether `request` is for one of the site's names. A request for any other name may reach a virtual host that
+    /// visitors never see, so it proves nothing about the site.
     pub fn is_asked_by(&self, request: &HttpTarget) -> bool {
         self.published.iter().any(|name| asks_for(request, name))
     }
@@ -47,17 +50,22 @@ struct RunningTest {
     kill_at: Instant,
 }
 
+/// One of the site's names, with the state of its tests.
 struct TestedName {
     name: Box<str>,
+    /// When the name is to be tested next.
     due: Instant,
     /// The result of the last test, with the reason for a failure. `None` until the name was tested.
     result: Option<Result<(), Box<str>>>,
 }
 
+/// The result of the tests for all names together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Verdict {
+    /// No name has failed, but some have not been tested yet.
     #[default]
     Unknown,
+    /// Every name has passed its test.
     Fine,
     /// A name has failed its test. The text gives the first such name and the cause.
     Failing(Box<str>),
@@ -97,8 +105,9 @@ impl Names {
             return None;
         }
 
-        // `round` is the time until the same name is tested again. It allows `TEST_EVERY` for each name except the check's
-        // own.
+        // Test the name that has been due for longest. `round` is the time until its next test. It grows with the
+        // number of names, so that the site gets about one test per `TEST_EVERY`. The check's own name needs no test,
+        // so it is not counted.
         let round = ROUND_MAX.min(TEST_EVERY * self.all.len().saturating_sub(1) as u32);
         let next = self.all.iter_mut().filter(|name| name.due <= now).min_by_key(|name| name.due)?;
         next.due = now + round.max(TEST_EVERY);
@@ -106,14 +115,16 @@ impl Names {
         Some(handshake(request, &next.name))
     }
 
+    /// Records the outcome of the running test.
     pub fn handle_result(&mut self, now: Instant, outcome: &Outcome) {
         let Some(RunningTest { name: tested, .. }) = self.running.take() else { return };
         let Some(name) = self.all.iter_mut().find(|name| name.name == tested) else { return };
 
-        // The expiry of the check's own certificate is reported elsewhere, so only another certificate counts here.
+        // A certificate that expires soon fails the test. The exception is the certificate that the site's check sees
+        // too, because its expiry is reported elsewhere.
         let expiry = outcome.remarks().certificate;
-        let expires_unseen = expiry.is_some_and(|expiry| expiry.is_near) && expiry != self.expiry;
-        if expires_unseen {
+        let other_certificate_expires = expiry.is_some_and(|expiry| expiry.is_near) && expiry != self.expiry;
+        if other_certificate_expires {
             name.result = Some(Err("its certificate expires soon; check its renewal".into()));
         } else if outcome.passed() {
             name.result = Some(Ok(()));
@@ -125,6 +136,7 @@ impl Names {
         name.due = name.due.min(now + RETRY_AFTER);
     }
 
+    /// Whether the running test is overdue, and must be killed.
     pub fn is_stuck(&self, now: Instant) -> bool {
         self.running.as_ref().is_some_and(|test| test.kill_at <= now)
     }
@@ -142,6 +154,7 @@ impl Names {
     }
 }
 
+/// Whether the Host header of `request` is `name`, apart from case and port.
 pub fn asks_for(request: &HttpTarget, name: &str) -> bool {
     request.host.split(':').next().is_some_and(|host| host.eq_ignore_ascii_case(name))
 }
@@ -163,12 +176,14 @@ pub fn sample(name: &str) -> String {
     }
 }
 
+/// The time limit of one test.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 /// The average time between two tests of a site's names. By default, that is one test for every 90 checks.
 const TEST_EVERY: Duration = Duration::from_secs(900);
-/// The longest time between two tests of the same name. It must be well below 16 hours, which is all that a six-day
-/// certificate has left when its expiry counts as near.
+/// The longest time between two tests of the same name. The shortest-lived certificates last six days, and their expiry
+/// only counts as near in the last 16 hours. A name must be tested well within that time.
 const ROUND_MAX: Duration = Duration::from_secs(6 * 3_600);
+/// The time after which a test is repeated if it has failed, or has proved nothing.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 #[cfg(test)]

@@ -11,13 +11,15 @@ use crate::rng::Rng;
 use crate::time::Instant;
 
 impl App {
-    /// Applies a new configuration and restarts `grace`.
+    /// Applies a new configuration. This also restarts `grace`, the time in which failures do not count.
     ///
     /// A check with an unchanged target keeps its counters and its current run. Removed checks are aborted.
     /// The state stays until the new checks have results, or becomes unknown if all checks were replaced.
     pub fn reconfigure(&mut self, config: Config, rng: &mut Rng, now: Instant) {
         self.replace_checks(&config.checks, rng, now);
         self.names.reconfigure(now, &config.names_to_test());
+        // `version` is the file or page that tells the site's release. If it has changed, stop reading the old one, and
+        // forget its result.
         if config.version != self.config.version {
             self.abort_reading();
             self.version.last = if config.version.is_some() { Reading::Pending } else { Reading::Unused };
@@ -28,6 +30,7 @@ impl App {
         self.update_state(now);
     }
 
+    /// Makes `self.checks` match `configs`. It reuses the checks whose target is unchanged, and retires the others.
     fn replace_checks(&mut self, configs: &[CheckConfig], rng: &mut Rng, now: Instant) {
         let mut old = core::mem::replace(&mut self.checks, Vec::with_capacity(configs.len()));
         let old_count = old.len();
@@ -41,6 +44,8 @@ impl App {
             self.checks.push(check);
         }
 
+        // `old` has only the checks that were not reused. If none was reused, the app's state and its hold start
+        // afresh.
         let are_all_replaced = old.len() == old_count;
         if are_all_replaced {
             self.hold = Hold::default();
@@ -50,7 +55,8 @@ impl App {
 
     /// A check without results, for a target that the last configuration did not have.
     fn added_check(&mut self, config: &CheckConfig, rng: &mut Rng, now: Instant) -> AppCheck {
-        // The program of a retired check is still running, and must exit before the next run.
+        // If an earlier reload has removed this same check, its program may still be running. Take that check back
+        // without its results, so that the next run waits for the program to exit.
         if let Some(mut retired) = take_same_check(&mut self.retired, config) {
             retired.schedule.forget();
             return retired;

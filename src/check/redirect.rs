@@ -1,15 +1,20 @@
-//! The one redirect that a check follows: from a name to its `www`, or back. The second request goes to the same address.
+//! The one redirect that a check follows: from `example.com` to `www.example.com`, or back. Each of the two is the
+//! *other name* of its counterpart. The second request goes to the same IP address.
 
 use super::attempt::{HttpTarget, Outcome, Remarks};
 
-/// The request to make next, if the answer would fail only because it redirects to the same page of the other name.
+/// Returns the request to make next, if the response is a redirect to the same page under the other name. `location` is
+/// the response's Location header. Returns `None` if `outcome` is final.
 pub fn follow(target: &HttpTarget, outcome: &Outcome, location: Option<&str>) -> Option<HttpTarget> {
-    // With `status`, the operator may have asked for the redirect itself.
+    // If the check's setting `status` lists a 3xx code, the operator wants to test the redirect itself.
     let expects_redirect = target.status.iter().any(|code| code / 100 == 3);
-    if target.is_redirected || expects_redirect || !matches!(outcome, Outcome::Wrong(_)) {
+    let has_wrong_status = matches!(outcome, Outcome::Wrong(_));
+    // `is_redirected` says that one redirect has been followed already.
+    if target.is_redirected || expects_redirect || !has_wrong_status {
         return None;
     }
 
+    // The new URL must have the same scheme and path, and the other name as its host.
     let (scheme, usual_port) = if target.tls.is_some() { ("https://", ":443") } else { ("http://", ":80") };
     let url = location?.strip_prefix(scheme)?;
     let (host, path) = url.split_once('/').unwrap_or((url, ""));
@@ -34,7 +39,8 @@ pub fn other_name(name: &str) -> String {
     }
 }
 
-/// Marks an outcome that was reached through a redirect, so that the next check can go straight to the other name.
+/// Adds the remark `was_redirected` to the outcome if a redirect has led to `target`. The check's next run can then go
+/// straight to the other name.
 pub fn noted(target: &HttpTarget, outcome: Outcome) -> Outcome {
     if !target.is_redirected {
         return outcome;

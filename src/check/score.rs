@@ -3,6 +3,9 @@
 //!
 //! The [`Trouble`] is the record of these failures, and is forgotten after [`calm_time`]. Apart from that, an app *still
 //! answers* while its last right answer, even a late one, is recent. After that it counts as broken rather than busy.
+//!
+//! The trouble has *points*, which rise with each new series of failures and fall with each pass. At [`FLAKY_POINTS`],
+//! the check is *flaky*: it fails too large a share of its runs.
 
 use core::time::Duration;
 
@@ -10,6 +13,7 @@ use super::trouble::{FLAKY_POINTS, FailedRun, Trouble, TroubleLevel};
 use super::{AppState, CheckConfig, Config, Trend};
 use crate::time::Instant;
 
+/// One check's recent failures, and whether its app still answers.
 #[derive(Debug, Default)]
 pub struct Score {
     /// The record of recent failures. It exists from a failure until the check has passed for [`calm_time`].
@@ -17,13 +21,14 @@ pub struct Score {
     /// When the app stops counting as answering: [`silence_max`] after its last correct response, even a late one.
     /// `None` if the port has closed since.
     answers_until: Option<Instant>,
-    /// When the current run should have its answer, if the app is as slow as before. The app counts as answering until
-    /// then.
+    /// Set during a run, if the app has answered late before. It is the time by which an equally late answer would have
+    /// come. The app counts as answering until then, even if `answers_until` has passed.
     awaited_until: Option<Instant>,
 }
 
 impl Score {
-    /// The score of a new check whose app is known to be at `level`.
+    /// The score of a new check that continues from before a restart or a reload, when the app's trouble was at
+    /// `level`.
     pub fn resumed(now: Instant, config: &CheckConfig, level: TroubleLevel) -> Self {
         Self {
             trouble: Some(Box::new(Trouble::resumed(now, level))),
@@ -32,8 +37,8 @@ impl Score {
         }
     }
 
-    /// If an app that still answers has been late before, gives this run as long as that answer took, plus the timeout. The
-    /// app still counts as answering during that wait.
+    /// Notes that a run starts. A slow app must not count as broken while its answer is on the way. So if it still
+    /// answers and has been late before, it counts as answering for as long as that late answer took, plus the timeout.
     pub fn handle_run_start(&mut self, now: Instant, config: &CheckConfig) {
         self.awaited_until = None;
         if self.answers_until > Some(now)
@@ -47,6 +52,7 @@ impl Score {
         self.awaited_until = None;
     }
 
+    /// Records a run that has passed. The trouble is forgotten once the check has been calm for [`calm_time`].
     pub fn handle_pass(&mut self, now: Instant, config: &CheckConfig) {
         self.answers_until = Some(now + silence_max(config));
 
@@ -57,11 +63,13 @@ impl Score {
         }
     }
 
+    /// Records a run that has failed although the port was open.
     pub fn handle_failure(&mut self, now: Instant, config: &CheckConfig, failure: &FailedRun<'_>) {
         if failure.is_late {
             self.answers_until = Some(now + silence_max(config));
         } else if !self.still_answers(now) && !failure.has_timed_out {
-            // The app has given only errors for `silence_max`. That is a plain outage, so its earlier score is dropped.
+            // The app has given no right answer for `silence_max`, and has not timed out either. That is a plain outage
+            // and not an overload, so the record starts afresh.
             self.trouble = Some(Box::new(Trouble::of_one_outage()));
         }
 
@@ -119,12 +127,15 @@ impl Config {
 
 /// How long a check must pass until its failures are forgotten: 5 minutes by default.
 fn calm_time(config: &CheckConfig) -> Duration {
+    // Each pass takes off one point, so this is the time that a flaky check needs to lose all its points.
     (config.fastinter * u32::from(FLAKY_POINTS)).min(CALM_TIME_MAX)
 }
 
 /// How long an app may give no right answer and still count as busy: 60 s by default.
 pub fn silence_max(config: &CheckConfig) -> Duration {
+    // Twice the time that `fall` runs take at the normal interval.
     config.interval * 2 * u32::from(config.fall)
 }
 
+/// The upper limit of [`calm_time`], for checks with a long `fastinter`.
 const CALM_TIME_MAX: Duration = Duration::from_secs(600);

@@ -26,7 +26,7 @@ impl App {
             self.forced = None;
         }
         self.collect_failed_time(now);
-        // `grace` only covers the app's start, so it ends once the app is up.
+        // `grace` is the time after a start in which failures do not count. It ends early once the checks are up.
         if self.state_of_checks() == AppState::Up {
             self.grace_until = self.grace_until.min(now);
         }
@@ -44,9 +44,11 @@ impl App {
         }
     }
 
+    /// Performs steps 2 and 3, and copies the result into the findings. `was_flaky` says whether the app was out as
+    /// flaky before this update.
     fn update_hold(&mut self, now: Instant, was_flaky: bool) {
         let state = if self.is_out_as_flaky() { AppState::Down } else { self.state_of_checks() };
-        // An app that is no longer flaky has already passed for a long time, so it needs no hold.
+        // An app only stops being flaky after it has passed for a long time, so it needs no further hold.
         let hold_up = if was_flaky { Duration::ZERO } else { self.config.hold_up };
 
         self.hold.update(now, state, hold_up);
@@ -54,17 +56,20 @@ impl App {
         self.findings.held = self.hold.held();
     }
 
-    /// Updates the text of [`App::failure`]. While the app stays down, it keeps its first cause, unless it becomes flaky.
+    /// Updates the text of [`App::failure`]. The text is written when the app goes down or cannot be checked. While the
+    /// app stays down it keeps that first cause, unless the app becomes flaky.
     fn update_failure(&mut self, now: Instant, was_down: bool, was_flaky: bool) {
         let has_become_flaky = self.is_out_as_flaky() && !was_flaky;
 
         if !self.is_down() && !self.cannot_be_checked() {
+            // The app is not down, and its checks run. The only thing left to report is a page that lacks its text.
             self.failure = self.missing_text();
         } else if !was_down || has_become_flaky {
             self.failure = Some(self.summary(now).into());
         }
     }
 
+    /// Performs step 4, and handles the cases in which the state is unknown.
     fn state_to_report(&self) -> AppState {
         if !self.has_instance() {
             return AppState::Unknown;
@@ -73,13 +78,16 @@ impl App {
             return forced.to;
         }
 
-        // A healthy app is first reported as up once its version has been read.
+        // The app's *version* is the file or page that tells which release this server has. An app is not reported as
+        // up until the first reading of it has ended. An app that is already reported as up stays so.
         let awaits_version =
             self.version.last == Reading::Pending && self.is_healthy() && self.state != AppState::Up;
         if self.cannot_be_checked() || awaits_version { AppState::Unknown } else { self.hold.shown() }
     }
 
-    /// Describes the last pass that lacked the expected text. The description stays while single checks fail.
+    /// Describes a page that lacks the expected text, if there is one. Such a page passes while no server of the site
+    /// has the text. The description comes from such a passed run. If the latest run has failed instead, the earlier
+    /// description is kept.
     fn missing_text(&mut self) -> Option<Box<str>> {
         let earlier = self.failure.take();
         if !self.findings.lacks_text {
@@ -128,11 +136,13 @@ impl App {
         self.state == AppState::Unknown && self.has_untried_check()
     }
 
+    /// Whether the app is flaky, and the setting `flaky` says that it counts as down for that.
     pub(super) fn is_out_as_flaky(&self) -> bool {
         self.findings.is_flaky && self.config.removes_flaky
     }
 
-    /// Why the checks took the app down, until it is up again. Or why a check cannot be started, or which text it lacks.
+    /// What is wrong with the app, in words. For an app that is down, this is why its checks took it down. Otherwise it
+    /// may say why a check cannot be started, or which expected text a page lacks.
     pub fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
     }

@@ -32,22 +32,25 @@ impl App {
         }
     }
 
-    /// Runs the checks that get error responses now, so that a repair is noticed without waiting for their interval.
+    /// Repeats at once each check that is down because of a wrong status or body. A repair is then noticed without
+    /// waiting for the check's interval.
     pub fn repeat_wrong_checks(&mut self, now: Instant) {
         for check in self.checks.iter_mut().filter(|check| check.schedule.answers_wrongly()) {
+            // Stop waiting for a late answer, and start a run that is expected to pass (`true`).
             check.schedule.end_patience(now);
             check.schedule.run_early(now, true);
         }
     }
 
-    /// Sets whether the checks go by the status alone, as they do while no server has their text. A change applies at
-    /// once.
+    /// Sets whether the checks ignore the text that they expect in a page, and judge only the status. The agent asks
+    /// for that while no server of the site has the text. A change applies at once.
     pub fn set_ignores_text(&mut self, now: Instant, ignores_text: bool) {
         if self.ignores_text == ignores_text {
             return;
         }
         self.ignores_text = ignores_text;
 
+        // `is_mismatch` means that the app is down only for the missing text. It is up again at once, without a hold.
         if ignores_text && self.findings.is_mismatch {
             for check in &mut self.checks {
                 check.schedule.excuse_missing_text();
@@ -59,8 +62,8 @@ impl App {
         self.update_state(now);
     }
 
-    /// Forgets earlier failures, because a turn's command may have repaired the app. `is_tested` says that the checks
-    /// have passed since that command.
+    /// Forgets earlier failures, because the operator's command in a turn, such as a release, may have repaired the
+    /// app. `is_tested` says that the checks have passed since that command. Any hold then ends too.
     pub fn forget_failures(&mut self, now: Instant, is_tested: bool) {
         for check in &mut self.checks {
             check.schedule.forget_score(is_tested);
@@ -72,11 +75,12 @@ impl App {
         self.update_state(now);
     }
 
+    /// Forgets the flaps, so that the next hold has its normal length.
     pub fn forget_flaps(&mut self) {
         self.hold.forget_flaps();
     }
 
-    /// Ends `hold_up`, because the site needs this server.
+    /// Ends the current hold, because the site needs this server.
     pub fn end_hold(&mut self, now: Instant) {
         self.hold.end(now);
         self.update_state(now);

@@ -1,6 +1,6 @@
 //! Puts what an app's checks have found into words.
 //!
-//! The text describes the worst check, by the order of `weight`. *Trouble* is a check's record of recent failures, which
+//! The text describes the worst check, by the order of `rank`. *Trouble* is a check's record of recent failures, which
 //! need not have come in a row. A check is *untried* while this machine lacks the resources to start it.
 
 use core::time::Duration;
@@ -18,12 +18,14 @@ impl App {
             let left = until.since(now) + Duration::from_millis(999);
             return format!("held for {} more", duration::rounded(Duration::from_secs(left.as_secs())));
         }
+        // An app that is out for failing too large a share of its checks is described by that share, and not by its
+        // last run.
         if self.is_out_as_flaky()
             && let Some(text) = self.trouble_text(now)
         {
             return text;
         }
-        match self.checks().min_by_key(|schedule| weight(schedule)) {
+        match self.checks().min_by_key(|schedule| rank(schedule)) {
             None if self.config.always_up => "always up".into(),
             None => "no checks here".into(),
             Some(schedule) => describe(schedule),
@@ -42,29 +44,32 @@ impl App {
     }
 }
 
-/// Ranks a check for the summary. The worst has the lowest number.
-fn weight(schedule: &Schedule) -> u8 {
+/// Ranks a check for the summary. The worst has the lowest number, and only the order of the numbers matters.
+fn rank(schedule: &Schedule) -> u8 {
     let failing = schedule.last().is_some_and(|(_, outcome)| !outcome.passed());
     match (schedule.state(), failing) {
         (AppState::Down, true) => 0,
         (AppState::Down, false) => 1,
         (AppState::Unknown | AppState::Maint, true) => 2,
         (AppState::Unknown | AppState::Maint, false) => 3,
+        // An untried check may be up only because its state is out of date, so it ranks like an unknown one.
         (AppState::Up, true) if schedule.is_untried() => 2,
         (AppState::Up, true) => 4,
+        // These two have passed with a reservation: the page lacked the expected text, or the status was 429.
         (AppState::Up, false) if schedule.lacks_text() => 5,
         (AppState::Up, false) if schedule.last().is_some_and(|(_, last)| last.remarks().is_rate_limited) => 5,
         (AppState::Up, false) => 6,
     }
 }
 
+/// Describes one check by its last run. `rise` passes in a row make a check up, and `fall` failures make it down.
 fn describe(schedule: &Schedule) -> String {
     let CheckConfig { rise, fall, .. } = *schedule.config();
     match schedule.last() {
         None => "not checked yet".into(),
         Some((_, outcome)) if schedule.is_untried() => outcome.text().into(),
         Some((_, outcome)) if !outcome.passed() => match schedule.fails() {
-            // Within `grace`.
+            // The failure was not counted, because the app may still be starting (the setting `grace`).
             0 => format!("does not count yet: {}", outcome.text()),
             fails => Cause::Check { fails: fails.min(fall), fall, outcome: outcome.text() }.to_string(),
         },
@@ -75,5 +80,5 @@ fn describe(schedule: &Schedule) -> String {
     }
 }
 
-/// After this long, the summary of an app under strain says that its failures have stopped.
+/// Once the last failure is this long ago, the text says that the failures have stopped, instead of describing them.
 const CALM_SHOWN_MIN: Duration = Duration::from_secs(60);

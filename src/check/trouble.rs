@@ -1,10 +1,11 @@
 //! One check's record of recent failures, its *trouble*. A single failure opens the record, and its [`TroubleLevel`] says
 //! how bad the failures are. The check's `Score` owns it, and drops it after a calm time.
 //!
-//! A *burst* is a failure after a pass, together with the failures that directly follow it. Each burst adds 20 *points*,
-//! and each pass takes off one, so the points grow if more than one run in twenty begins a burst (a cumulative sum: Page,
-//! 1954). For example, a check that fails every fifth run gains 16 points each time, and is *flaky* once it has 100.
-//!
+//! A *burst* is a failure after a pass, together with the failures that directly follow it. Each burst adds 20
+//! *points*, and each pass takes off one. So the points grow if more than about one run in twenty begins a burst. For
+//! example, a check that fails every fifth run gains 16 points each time, and is *flaky* once it has 100. (The method
+//! is the cumulative sum of Page, 1954.)
+
 use core::fmt;
 use core::time::Duration;
 
@@ -19,20 +20,22 @@ pub struct Trouble {
     pub(super) level: TroubleLevel,
     /// How many times the check has failed right after a pass.
     bursts: u8,
-    /// Whether one of these failures has reached `fall`.
+    /// Whether these failures have taken the check down, because `fall` of them came in a row.
     has_been_down: bool,
     /// Whether one of these failures was a timeout.
     has_timed_out: bool,
     /// How long the last late answer took.
     pub(super) delay: Option<Duration>,
+    /// The time of the last failure.
     failed_at: Instant,
-    /// The time of the last failure that directly followed another, or came while the points of an earlier one were left.
-    /// An isolated failure does not set this, because any server has one now and then.
-    relapsed_at: Option<Instant>,
+    /// The time of the last *repeated* failure: one that directly followed another, or came while points were still
+    /// left. An isolated failure does not set this, because any server has one now and then.
+    repeated_at: Option<Instant>,
     /// The text of the last failure. It is empty in a record from [`Trouble::resumed`].
     cause: Box<str>,
     /// The number of runs. It is halved together with `failures` at [`CHECKS_COUNTED_MAX`], so that old results fade.
     checks: u16,
+    /// How many of the runs in `checks` have failed.
     failures: u16,
 }
 
@@ -51,6 +54,7 @@ pub enum TroubleLevel {
 
 /// A run that failed although the port was open.
 pub struct FailedRun<'a> {
+    /// The text of the run's outcome.
     pub cause: &'a str,
     /// Whether the previous run passed. Failures in a row count once, because `fall` judges them.
     pub follows_pass: bool,
@@ -59,14 +63,14 @@ pub struct FailedRun<'a> {
     /// The last success took much longer than usual.
     pub was_busy: bool,
     pub took: Duration,
-    /// `fall` has been reached.
+    /// The check is down, because it has failed `fall` times in a row.
     pub is_down: bool,
     /// A run has timed out since the last pass.
     pub has_timed_out: bool,
 }
 
 impl Trouble {
-    /// The record of a new check whose app is known to be at `level`.
+    /// The record of a new check that continues from before a restart or a reload, when the app was at `level`.
     pub(super) fn resumed(now: Instant, level: TroubleLevel) -> Self {
         let points = if level == TroubleLevel::Flaky { FLAKY_POINTS } else { FAILURE_POINTS };
         Self { points, level, failed_at: now, ..Self::default() }
@@ -82,11 +86,12 @@ impl Trouble {
         self.count_check();
     }
 
-    /// Since when the check counts as calm. That is normally its last failure. If the points are back at zero, it is the
-    /// last failure that closely followed another, so that a rare isolated one does not start the time again.
+    /// The time from which the check's calm time counts. That is normally its last failure. Once the points are back at
+    /// zero, it is the last repeated failure instead. Otherwise rare, isolated failures would keep the record open for
+    /// ever.
     pub(super) fn calm_since(&self) -> Instant {
-        match self.relapsed_at {
-            Some(relapsed_at) if self.points == 0 => relapsed_at,
+        match self.repeated_at {
+            Some(repeated_at) if self.points == 0 => repeated_at,
             _ => self.failed_at,
         }
     }
@@ -100,7 +105,9 @@ impl Trouble {
         let is_one_outage = (1..=OUTAGE_BURSTS_MAX).contains(&self.bursts);
 
         match state {
+            // The failures have stopped, or they were a single outage that is over.
             AppState::Up if is_quiet || (is_one_outage && self.has_been_down) => Trend::Passes,
+            // A single outage is going on, and no late answer suggests that the app is only slow.
             AppState::Down if is_one_outage && self.delay.is_none() => Trend::Fails,
             _ => Trend::Mixed,
         }
@@ -115,17 +122,20 @@ impl Trouble {
 
         self.has_timed_out |= failure.has_timed_out;
         if self.points > 0 || !failure.follows_pass {
-            self.relapsed_at = Some(now);
+            self.repeated_at = Some(now);
         }
         let is_relapse = failure.follows_pass && self.would_relapse();
+        let timed_out_when_busy = failure.was_busy && failure.has_timed_out;
         if failure.follows_pass {
             self.bursts = self.bursts.saturating_add(1);
             self.points = (self.points + FAILURE_POINTS).min(FLAKY_POINTS);
         }
 
+        // Raise the level. Three things suggest strain: failures that return, a late answer, and a timeout after the
+        // app has been getting slower.
         if self.points == FLAKY_POINTS {
             self.level = TroubleLevel::Flaky;
-        } else if is_relapse || failure.is_late || (failure.was_busy && failure.has_timed_out) {
+        } else if is_relapse || failure.is_late || timed_out_when_busy {
             self.level = self.level.max(TroubleLevel::Suspected);
         }
 
@@ -139,10 +149,12 @@ impl Trouble {
         self.count_check();
     }
 
-    /// Whether a new burst would be a sign of strain.
+    /// Whether a new burst would be a *relapse*: a return of the failures that is a sign of strain.
     ///
-    /// If the check has not been down, it is one while points of the last burst are left. If it has been down, a second
-    /// outage with nothing but errors is more likely a repair that has not held. It then takes a timeout, or a third burst.
+    /// If the check has not been down, a new burst is a relapse as long as points from earlier bursts are left.
+    ///
+    /// If the check has been down, a second outage with only error responses more likely comes from a repair that has
+    /// not worked. So the new burst is only a relapse if a run has timed out, or if it is at least the third burst.
     fn would_relapse(&self) -> bool {
         if self.has_been_down { self.has_timed_out || self.bursts >= 2 } else { self.points > 0 }
     }
@@ -178,4 +190,5 @@ pub(super) const FLAKY_POINTS: u16 = 100;
 const OUTAGE_BURSTS_MAX: u8 = 2;
 /// The time without a failure after which earlier failures no longer affect the trend, or explain a new one.
 const QUIET_TIME: Duration = Duration::from_secs(60);
+/// The number of runs at which the counts for the percentage of failures are halved.
 const CHECKS_COUNTED_MAX: u16 = 200;

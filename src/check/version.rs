@@ -1,8 +1,9 @@
 //! Reads the file or page that tells which release of a site this server has. Only its hash is kept, which is enough to
 //! compare the servers and to find an old copy.
 //!
-//! A *reading* is one attempt to get that hash. It follows each pass of the app's first check, so it needs no timer and
-//! finds the web server running. The driver runs it like a check, under the reserved number `VERSION_READING`.
+//! A *reading* is one attempt to get that hash. One starts each time the app's first check has passed. So readings need
+//! no timer, and the web server is known to be running. The driver runs a reading like a check, under the reserved
+//! number `VERSION_READING`.
 
 use core::time::Duration;
 
@@ -13,6 +14,7 @@ use crate::time::Instant;
 
 /// The internal command that prints the [`Digest`] of a file: `__version PATH`.
 pub const READ_FILE: &str = "__version";
+/// The time limit of one reading.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 /// The word before the hash in the text of an outcome.
 const LABEL: &str = "version ";
@@ -25,11 +27,14 @@ pub enum Reading {
     Unused,
     /// The first reading has not ended yet.
     Pending,
+    /// The last reading has failed, or the file was empty.
     Unreadable,
+    /// The hash of the file or page.
     Hash(u32),
 }
 
 impl Reading {
+    /// Takes the hash from the text of an outcome, in which it has eight hexadecimal digits: `version 1a2b3c4d`.
     pub fn of(outcome: &Outcome) -> Self {
         if !outcome.passed() {
             return Self::Unreadable;
@@ -42,14 +47,17 @@ impl Reading {
     }
 }
 
+/// The readings of one app.
 #[derive(Default)]
 pub struct VersionReader {
+    /// The result of the last reading.
     pub last: Reading,
     running: Option<RunningRead>,
 }
 
 #[derive(Clone, Copy)]
 struct RunningRead {
+    /// When the reading is overdue.
     until: Instant,
     /// Whether a child process does the reading. Its end is reported even after an abort, unlike that of a connection.
     is_child: bool,
@@ -75,6 +83,7 @@ impl App {
         }
     }
 
+    /// Stops the current reading. A child process still counts as running until the driver reports its end.
     pub(super) fn abort_reading(&mut self) {
         let Some(running) = self.version.running else { return };
 
@@ -86,6 +95,7 @@ impl App {
         }
     }
 
+    /// Records the outcome of a reading, unless a reload has removed the setting `version` meanwhile.
     pub(super) fn handle_version(&mut self, now: Instant, outcome: &Outcome) {
         self.version.running = None;
         if self.config.version.is_some() {
@@ -99,11 +109,12 @@ impl App {
     }
 }
 
+/// The target that reads a local file. It runs the internal command [`READ_FILE`] in a child process.
 pub fn file_target(path: &str) -> Target {
     Target::Exec(Box::new(ExecTarget { argv: vec![READ_FILE.into(), path.into()], warn_ok: false }))
 }
 
-/// The hash of a text without its white space.
+/// The hash of a text without its white space. It holds `None` until it has got a byte that is not white space.
 #[derive(Default)]
 pub struct Digest(Option<Fnv>);
 
@@ -114,7 +125,8 @@ impl Digest {
         }
     }
 
-    /// The text for [`Reading::of`]. An empty file is probably just being written, so it is no version.
+    /// The text for the outcome, which [`Reading::of`] parses. An empty file gives no hash, because it is probably just
+    /// being written.
     pub fn text(&self) -> String {
         match &self.0 {
             Some(hasher) => format!("{LABEL}{:08x}", hasher.hash()),

@@ -1,4 +1,5 @@
-//! The ways into all code that the daemon never runs, and into the parsers that it runs only if no child can.
+//! The entry points of all code that the daemon never runs. The parsers of the configuration and the state file are
+//! here too, because the daemon only runs them itself if it cannot start a child for that.
 //!
 //! The static build gives `child`, `parsers`, `tool` and `dns_handler` a segment each, with everything that the daemon
 //! cannot reach except through them. That code therefore takes none of the daemon's memory. `scripts/dev/link` finds the
@@ -32,39 +33,60 @@ use crate::tools::workers::{audit, exec, parse, resolve, store, version};
 /// the daemon never touches that text.
 pub type Shipped = fn() -> &'static str;
 
+/// The parsers, as pointers for the daemon.
 pub const PARSERS: Parsers = Parsers { config: parsers::config, state: parsers::state };
 
-/// What every check and every handler begins with.
+/// The children that the daemon starts most often: one for each run of a handler, and of a check that needs a process.
 pub enum Child {
+    /// Prepares the process, and executes the program in the arguments.
     Trampoline(ArgsOs),
+    /// Makes one HTTPS request.
     #[cfg(feature = "https")]
     Https,
 }
 
+/// Any other short-lived process.
 pub enum Tool {
+    /// An internal command with its arguments.
     Internal(Internal, ArgsOs),
+    /// An operator's command, whose arguments have yet to be parsed.
     CommandLine(Shipped),
 }
 
 /// The commands that the daemon, `install` and `scripts/deploy` run. They need no parsing of options.
 #[derive(Clone, Copy)]
 pub enum Internal {
+    /// Parses the configuration or the state file for the daemon.
     Parse,
+    /// Looks up a host name.
     Resolve,
+    /// Asks the name servers whether they answer with the published sets.
     Audit,
+    /// Copies the primary's data to a standby.
     Copy,
+    /// Tells `scripts/deploy` what a visitor of each site gets.
     Visit,
+    /// Writes the state file, and does the daemon's other file I/O.
     Store,
+    /// Prints the hash of the file that tells a site's release.
     ReadFile,
+    /// Describes a configuration file for `scripts/deploy`.
     List,
+    /// Tells `scripts/deploy` what DNS answers for the configured names.
     Records,
+    /// Runs a handler of the previous configuration once more, for the names that the new one no longer has.
     LastRun,
+    /// One of the commands about the web server.
     Web(WebCommand),
+    /// Tests one handler of a staged configuration.
     TryHandler,
+    /// Runs one phase of the set-up.
     Setup,
+    /// Does one step of the uninstallation.
     Uninstall,
 }
 
+/// Runs a child, and returns its exit code.
 #[inline(never)]
 pub fn child(child: Child) -> u8 {
     match child {
@@ -96,6 +118,7 @@ mod parsers {
     }
 }
 
+/// Runs a tool, and returns its exit code.
 #[inline(never)]
 pub fn tool(tool: Tool) -> u8 {
     match tool {
@@ -107,6 +130,7 @@ pub fn tool(tool: Tool) -> u8 {
     }
 }
 
+/// Does what a parsed command line asks for, and returns the exit code.
 fn perform(Invocation { action, options }: Invocation, shipped: Shipped) -> u8 {
     match action {
         Action::Help(name) => print(&usage::help(usage::commands().find(|help| Some(help.name) == name))),
@@ -116,12 +140,14 @@ fn perform(Invocation { action, options }: Invocation, shipped: Shipped) -> u8 {
     }
 }
 
+/// Runs `picored-dns`, and returns its exit code.
 #[inline(never)]
 pub fn dns_handler() -> u8 {
     crate::dns::main()
 }
 
 impl Internal {
+    /// The command with this name, such as `__parse`.
     pub fn named(word: &str) -> Option<Self> {
         Some(match word {
             PARSE => Self::Parse,

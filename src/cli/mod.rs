@@ -1,6 +1,7 @@
 //! Reads the command line, and starts the daemon, an operator's command or one of the daemon's workers.
 //!
-//! Under a name that begins with `picored-https` or `picored-dns`, the program does that job instead.
+//! The same program can be installed under two more names. Called `picored-https`, it makes one HTTPS request. Called
+//! `picored-dns`, it is the handler for the DNS providers' APIs.
 
 mod apart;
 mod arguments;
@@ -16,7 +17,7 @@ use crate::driver::children::EXEC;
 use crate::driver::disk::files::DNS_PROGRAM;
 use apart::{Child, Internal, PARSERS, Shipped, Tool};
 
-/// Runs the program. `shipped` returns the files that `install` brings.
+/// Runs the program. `shipped` returns the files that are built into it, for `install` to write.
 pub fn main(shipped: Shipped) -> ExitCode {
     let mut args = std::env::args_os();
     let program = args.next().unwrap_or_default();
@@ -31,10 +32,13 @@ pub fn main(shipped: Shipped) -> ExitCode {
 
     let first = args.next().unwrap_or_default();
     let first = first.to_str().unwrap_or_default();
+    // The first argument may be an internal command, such as `__exec`, which only picored and its scripts use.
     ExitCode::from(match (first, Internal::named(first)) {
         (EXEC, _) => apart::child(Child::Trampoline(args)),
+        // The daemon, started in the background by `run --cron`.
         (daemon::DETACHED, _) => daemon::run_detached(&apart::path(args), PARSERS),
         (_, Some(command)) => apart::tool(Tool::Internal(command, args)),
+        // A plain `picored run` is recognized by a small parser, so that the daemon never loads the full one.
         (_, None) => match arguments::of_daemon(lexopt::Parser::from_env()) {
             Some((config, socket)) => daemon::run(&config, socket.as_deref(), PARSERS),
             None => apart::tool(Tool::CommandLine(shipped)),

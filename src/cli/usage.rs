@@ -1,4 +1,4 @@
-//! Puts the text of `--help` together. Each command's text comes from `commands.md`.
+//! Puts the text of `--help` together. Each command's text is in `help.txt`, which is generated from `commands.md`.
 
 /// The help for one command.
 pub struct Help {
@@ -13,9 +13,11 @@ pub struct Help {
 /// between them, and then its text.
 pub const SEPARATOR: &str = "\n\n### ";
 
-/// The help of all commands. Before the first, each line with a tab has the title of a group and the names of its commands.
+/// The help of all commands, each after a [`SEPARATOR`]. The part before the first command lists the groups for the
+/// overview. Each of its lines has a group's title, a tab, and the names of the group's commands.
 const HELP: &str = include_str!("help.txt");
 
+/// The end of every help text.
 const GLOBAL: &str = "Options of every command:
   -c, --config FILE  the configuration (default: /etc/picored.json)
       --socket PATH  the control socket (default: from the configuration)
@@ -30,9 +32,8 @@ pub fn help(command: Option<Help>) -> String {
         return format!("usage: {}\n\n{name}: {summary}.\n\n{text}\n\n{GLOBAL}", line.trim_end());
     }
     let mut list = String::new();
-    for (title, names) in
-        HELP.split(SEPARATOR).take(1).flat_map(str::lines).filter_map(|line| line.split_once('\t'))
-    {
+    let group_lines = HELP.split(SEPARATOR).take(1).flat_map(str::lines);
+    for (title, names) in group_lines.filter_map(|line| line.split_once('\t')) {
         let own = names.split(' ').filter_map(|name| commands().find(|help| help.name == name));
         list += &format!("{title}:\n");
         list.extend(own.map(|help| format!("  {:<13} {}\n", help.name, help.summary)));
@@ -44,6 +45,7 @@ pub fn help(command: Option<Help>) -> String {
     )
 }
 
+/// The help of each command, in the order of `help.txt`.
 pub fn commands() -> impl Iterator<Item = Help> {
     HELP.trim_end().split(SEPARATOR).skip(1).filter_map(|entry| {
         let mut parts = entry.splitn(4, ['\t', '\n']);

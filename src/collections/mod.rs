@@ -10,15 +10,19 @@ pub fn sorted_set<T: Ord>(mut items: Vec<T>) -> Vec<T> {
     items
 }
 
-/// Returns an empty buffer for a large amount of data. musl gives a block of this size its own mapping, so only the
-/// used pages are resident, and none once it is dropped. A buffer that grows would leave used pages behind at each of
-/// its sizes.
+/// Returns an empty buffer for a large amount of data, with a capacity of just over 128 KiB.
+///
+/// The allocator of musl, the C library, gives a block of this size its own memory mapping. Only the pages that are
+/// written to take memory, and all are returned when the buffer is dropped. A buffer that starts small and grows would
+/// instead leave used heap pages behind at each size that it passes through.
 pub fn long_buffer<T>() -> Vec<T> {
     Vec::with_capacity(128 * 1024 / size_of::<T>() + 1)
 }
 
-/// Returns an empty, short-lived buffer for about `len` bytes. Above 2 KiB it is a [`long_buffer`], because musl would
-/// keep a freed block of a few KiB resident as long as another block of that size is in use.
+/// Returns an empty buffer for about `len` bytes that are needed only briefly.
+///
+/// Above 2 KiB it is a [`long_buffer`], whose memory is returned when it is dropped. An ordinary block of a few KiB
+/// might not be returned: musl keeps it as long as another block of that size is in use.
 pub fn passing_buffer(len: usize) -> Vec<u8> {
     if len > 2 * 1024 { long_buffer() } else { Vec::new() }
 }

@@ -5,7 +5,7 @@ use super::key::PATH_MAX;
 use super::report::Report;
 use super::setting::Command;
 
-/// Reads an absolute program path and its arguments. The driver checks the program file later.
+/// Reads an absolute program path and its arguments. Returns `None` if the key is not set, or after reporting an error.
 pub fn read(report: &mut Report, field: Field<'_, '_, Command>) -> Option<Vec<Box<str>>> {
     let items = field.spot()?.list(report)?;
     let Some((program, arguments)) = items.split_first() else {
@@ -14,10 +14,13 @@ pub fn read(report: &mut Report, field: Field<'_, '_, Command>) -> Option<Vec<Bo
     };
     let mut argv = Vec::with_capacity(items.len());
     if let Some(path) = program.path(report, PATH_MAX as usize) {
+        // Note the program, so that the driver can test its file later.
         report.program(program, path);
         argv.push(path.into());
     }
     argv.extend(arguments.iter().filter_map(|item| item.argument(report)).map(Box::from));
+    // Record the value for `check-config --show`.
     report.show_list(field.key, &argv);
+    // Invalid elements were reported and left out above.
     (argv.len() == items.len()).then_some(argv)
 }

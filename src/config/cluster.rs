@@ -14,6 +14,8 @@ use crate::membership::Config;
 /// Reads the settings of the membership layer. The advertised address is filled in later.
 pub fn read(report: &mut Report, root: &Section<'_, Top>, context: &mut NodeContext<'_>) -> Config {
     let keys = keys::read(report, root, context);
+    // `insecure` allows gossip without keys. It is read here only to report an invalid value. `--show` prints it as
+    // true if there are no keys, and otherwise leaves it out.
     root.get(&top::INSECURE, report);
     match root.is_set(&top::KEYS) || root.is_set(&top::KEYS_FILE) {
         true => report.hide(&top::INSECURE),
@@ -45,10 +47,13 @@ pub fn read(report: &mut Report, root: &Section<'_, Top>, context: &mut NodeCont
 pub fn node_name<'a>(report: &mut Report, root: &Section<'a, Top>, host_name: &'a str) -> &'a str {
     let node = root.get(&top::NODE, report);
     match address::node_name(node.unwrap_or(host_name)) {
+        // The file's `node` is not a valid name.
         Err(why) if node.is_some() => root.field(&top::NODE).reject(report, &why),
+        // The file has no `node`, and the host name is not a valid name.
         Err(why) if !root.is_set(&top::NODE) => {
             report.problem(root.at, top::NODE.name(), format!("the host name {why}; set \"node\""))
         }
+        // The name is valid, or `node` is no usable string, which `get` has already reported.
         _ => {}
     }
     node.unwrap_or(host_name)
@@ -57,12 +62,14 @@ pub fn node_name<'a>(report: &mut Report, root: &Section<'a, Top>, host_name: &'
 /// Reads the cluster's name, which becomes a tag's value. It may contain the characters of node names and `_`.
 fn cluster_name(report: &mut Report, root: &Section<'_, Top>) -> Box<str> {
     let name = root.get(&top::CLUSTER, report);
+    // `plain_name` has the right rules, except that it refuses dots. So they are replaced for this test.
     if address::plain_name(&name.replace('.', "-")).is_err() {
         root.field(&top::CLUSTER).reject(report, "may contain letters, digits, -, _ and . only, at most 64");
     }
     name
 }
 
+/// Reads `label`, memberlist's prefix for every packet of the cluster. An empty string means no label.
 fn label(report: &mut Report, root: &Section<'_, Top>) -> Box<[u8]> {
     let spot = root.spot(&top::LABEL).filter(|spot| spot.value.text() != Some(""));
     let label = spot.and_then(|spot| spot.text(report, top::LABEL.of.length_max())).unwrap_or_default();

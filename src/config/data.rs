@@ -5,11 +5,14 @@
 
 use crate::safety::ranking::backup::AGE_PREFIX;
 
+/// The error for an entry that has none of the valid forms.
 pub const FORMS: &str = "must be a folder such as \"/srv/uploads\", or like \"sqlite:/srv/site.db\", \"mariadb:NAME\", \
     \"postgresql:NAME\", \"mariadb:NAME@CONTAINER\" or \"age:/usr/local/bin/lag\"";
-/// The longest name of a database. MariaDB and PostgreSQL allow 63 characters, but version 0.9 adds a prefix.
+/// The longest name of a database. MariaDB and PostgreSQL allow 63 characters. The rest is left for a prefix that
+/// picored 0.9 adds to the name.
 const NAME_MAX: usize = 50;
 
+/// A parsed entry. Each `&str` is an absolute path.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Data<'a> {
     Folder(&'a str),
@@ -25,16 +28,18 @@ pub enum Data<'a> {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct DatabaseName<'a> {
     pub name: &'a str,
-    /// `None` for a database server on the host.
+    /// The container in which the database server runs. `None` if it runs on the host itself.
     pub container: Option<&'a str>,
 }
 
 impl<'a> Data<'a> {
+    /// Parses an entry. Returns `None` if it has none of the [`FORMS`].
     pub fn parse(text: &'a str) -> Option<Self> {
         let path = |path: &'a str| {
             Some(path).filter(|path| path.starts_with('/') && !path.contains(char::is_control))
         };
 
+        // Split after the first colon. An entry without a known prefix is a folder.
         match text.split_at(text.find(':').map_or(0, |at| at + 1)) {
             ("sqlite:", rest) => path(rest).map(Self::Sqlite),
             ("mariadb:" | "mysql:", rest) => DatabaseName::parse(rest).map(Self::MariaDb),
@@ -58,7 +63,8 @@ impl<'a> DatabaseName<'a> {
     }
 }
 
-/// Whether `text` has only letters, digits and these signs, and cannot be taken for an option.
+/// Whether `text` has only letters, digits and the bytes in `signs`. It must not begin with `-`, which a program would
+/// take for an option.
 fn is_word(text: &str, signs: &[u8]) -> bool {
     !text.is_empty()
         && !text.starts_with('-')

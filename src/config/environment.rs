@@ -6,9 +6,10 @@ use super::schema::handler::{self, Handler};
 use super::section::Section;
 use crate::delivery::inputs::env_file::{self, Variables, check_name};
 
-/// Reads `env`.
+/// Reads `env`, and reports invalid names and values.
 pub fn variables(report: &mut Report, section: &Section<'_, Handler>) -> Variables {
     let mut variables = Variables::new();
+    // `at` is the position of the name in the file, and `spot` is the value with its position.
     for (name, at, spot) in section.field(&handler::ENV).members(report) {
         if let Err(why) = check_name(name) {
             report.problem(at, &spot.path, why);
@@ -20,7 +21,8 @@ pub fn variables(report: &mut Report, section: &Section<'_, Handler>) -> Variabl
     variables
 }
 
-/// Reads the file that `env_file` names.
+/// Returns the variables in the file that `env_file` names. `read_secret` reads that file. Its errors and warnings are
+/// reported at the key `env_file`.
 pub fn secrets(
     report: &mut Report,
     section: &Section<'_, Handler>,
@@ -31,7 +33,9 @@ pub fn secrets(
     else {
         return Variables::new();
     };
-    let found = env_file::read(&report.ok(spot, read_secret(path)).unwrap_or_default());
+    // A file that cannot be read is reported, and then treated as empty.
+    let text = report.ok(spot, read_secret(path)).unwrap_or_default();
+    let found = env_file::read(&text);
     for why in found.wrong {
         report.at(spot, why);
     }

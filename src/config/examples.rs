@@ -1,4 +1,5 @@
-//! Warns about text that was never meant to be there: placeholders from `init`, and what pasting leaves behind.
+//! Warns about two kinds of accidental text in the configuration: the placeholder `example.com`, and the traces of
+//! pasting from a word processor or a web page, such as typographic quotes.
 
 use super::file::{Kind, Value};
 use super::report::{Report, quoted};
@@ -10,6 +11,7 @@ const NAME: &str = "example.com";
 pub fn note(report: &mut Report, file: &Value<'_>) {
     let mut found = Vec::new();
     collect_strings(file, "", &mut found);
+    // `at` is a string's byte offset in the file, and `path` its key, such as `apps.web.verify`.
     for (at, path, text) in &found {
         if let Some(trace) = trace_of_pasting(text) {
             let text =
@@ -27,17 +29,23 @@ pub fn note(report: &mut Report, file: &Value<'_>) {
     report.note(*at, path, text);
 }
 
+/// Describes the first sign that `text` was pasted, if it has one.
 fn trace_of_pasting(text: &str) -> Option<&'static str> {
     let is_wrapped = |start, end| text.len() > 2 && text.starts_with(start) && text.ends_with(end);
+    // The escapes are Unicode's hyphen, no-break hyphen and minus sign.
     let begins_with_dash = text.starts_with(['\u{2010}', '\u{2011}', '–', '—', '\u{2212}']);
+    // Markdown writes a bare link as `<https://example.org>` or `<me@example.org>`.
     let is_autolink = is_wrapped('<', '>') && text.contains(['@', ':']) && !text.contains(' ');
+    // A dash is normal in a sentence, but not within a single word such as a name or a path.
+    let has_dash_in_word = !text.contains(' ') && text.contains(['\u{2010}', '\u{2011}', '–']);
+
     if text.contains(['\u{a0}', '\u{202f}', '\u{2007}']) {
         Some("a no-break space")
     } else if text.contains(['\u{ad}', '\u{200b}', '\u{200e}', '\u{2060}', '\u{feff}']) {
         Some("an invisible character")
     } else if text.starts_with(['“', '”', '„', '‘', '’']) {
         Some("typographic quotes")
-    } else if begins_with_dash || (!text.contains(' ') && text.contains(['\u{2010}', '\u{2011}', '–'])) {
+    } else if begins_with_dash || has_dash_in_word {
         Some("a typographic dash instead of -")
     } else if text.contains("](http") || text.contains("](mailto:") {
         Some("a Markdown link")

@@ -1,7 +1,11 @@
 //! Reads a node's addresses for gossip: `bind`, where it listens, and `advertise`, where its peers reach it.
 //!
-//! If `advertise` is not set, it is a specific `bind` address, or else the address under which the others join this
-//! node's entry in `nodes`. If there is none of these, the daemon detects the address when it starts.
+//! If `advertise` is not set, the first of these applies. If `bind` is a specific address and not a wildcard, that is
+//! advertised. If the node's entry in `nodes` publishes an address that is also in `join`, that is advertised.
+//! Otherwise the daemon detects the address when it starts.
+//!
+//! `report` collects errors and warnings, and the values that `check-config --show` prints. A *spot* is a value with
+//! its place in the file.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -14,6 +18,7 @@ use super::setting::Text;
 use super::{NodeContext, address};
 use crate::membership::{Config, Target};
 
+/// The error for gossip that anybody could join.
 const NO_KEYS: &str = "the address is not loopback and there are no keys, so anybody could join; set \"keys_file\" or \
      \"keys\" (`picored keygen` makes one), or \"insecure\": true";
 
@@ -38,6 +43,7 @@ pub fn read_for_node(
     let port = bind.first().map_or(address::GOSSIP_PORT, SocketAddr::port);
     let is_ipv4_only = matches!(bind[..], [SocketAddr::V4(_)]);
     if advertise.is_none() {
+        // The published address of this node at which the others join it. An IPv6 address is useless if `bind` is IPv4.
         let joined_at = context.entry.and_then(|entry| entry.joined_at(&config.join, port));
         advertise = joined_at.filter(|addr| addr.is_ipv4() || !is_ipv4_only);
     }
@@ -78,6 +84,7 @@ fn check_keys_or_loopback(report: &mut Report, root: &Section<'_, Top>, bind: &[
     }
 }
 
+/// Whether `join` has entries, and all of them are this node's own address or name.
 fn joins_only_itself(join: &[Target], node: &str, advertise: Option<SocketAddr>) -> bool {
     !join.is_empty()
         && join.iter().all(|target| match target {
@@ -88,6 +95,7 @@ fn joins_only_itself(join: &[Target], node: &str, advertise: Option<SocketAddr>)
 
 /// Reads `bind` and `advertise`, without the default that `nodes` may supply.
 pub fn read_written(report: &mut Report, root: &Section<'_, Top>) -> GossipAddresses {
+    // Without a valid `bind`, try the IPv6 wildcard, which accepts IPv4 too, and then the IPv4 wildcard.
     let any = |ip: IpAddr| SocketAddr::new(ip, address::GOSSIP_PORT);
     let dual_stack = vec![any(Ipv6Addr::UNSPECIFIED.into()), any(Ipv4Addr::UNSPECIFIED.into())];
     let bind =
@@ -107,6 +115,7 @@ pub fn read_written(report: &mut Report, root: &Section<'_, Top>) -> GossipAddre
     GossipAddresses { bind, advertise: Some(advertise) }
 }
 
+/// Reads an IP address with an optional port. Returns `None` if the key is not set or is invalid.
 fn socket(report: &mut Report, field: Field<'_, '_, Option<Text>>, default_port: u16) -> Option<SocketAddr> {
     let text = field.get(report)?;
     warn_if_unclear(report, field.spot()?, text);

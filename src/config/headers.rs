@@ -1,4 +1,5 @@
-//! The setting `headers`. Its values are secrets, so no message repeats one.
+//! Reads the setting `headers`: additional header lines for an HTTP or HTTPS check. Their values may be secrets, so no
+//! message repeats one.
 
 use super::file::Kind;
 use super::report::Report;
@@ -25,9 +26,10 @@ pub fn read(
     if let Err(why) = secrets_allowed {
         report.at(spot, format!("{why}; a file with headers must be readable by its owner only (chmod 600)"));
     }
+    // `lines` goes into the request. `names` is for `check-config --show`, which must not print the values.
     let (mut lines, mut names) = (String::new(), String::new());
     for (name, at, header) in section.field(&check::HEADERS).members(report) {
-        // RFC 9110, 5.6.2.
+        // The characters that a header's name may have (RFC 9110, 5.6.2).
         let is_token = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
         if name.is_empty() || !name.bytes().all(is_token) {
             let text = "a header's name has letters, digits and hyphens, as in \"X-Token\"";

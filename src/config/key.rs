@@ -7,23 +7,26 @@ use crate::encoding::names::names;
 
 /// One key that an object may have.
 ///
-/// Each pointer in a static costs a relocation and private memory in every daemon. So the name and the defaults
-/// are stored in place, and most keys have no pointer at all.
+/// Keys are statics. A pointer in a static must be adjusted when the program starts, which makes its page take memory
+/// in every daemon. So the name and the defaults are stored inside the struct, and most keys contain no pointer at all.
 #[derive(Clone, Copy)]
 pub struct Key {
     name: [u8; NAME_LENGTH_MAX],
     name_length: u8,
     /// The type that the value must have.
     pub of: Type,
-    /// The choices of [`Type::Word`]. Beside another type they are alternatives to it, such as `off`.
+    /// The fixed strings, or *words*, that the key accepts. For [`Type::Word`] they are the only choices. For another
+    /// type they are accepted too, as `"off"` may be in place of a duration.
     pub words: &'static [&'static str],
+    /// What applies if the file does not set the key.
     pub unset: Unset,
     /// One bit for each [`Variant`] that uses the key. 0 means that all do.
     pub(super) only: u8,
 }
 
-/// The position of a profile, a handler's mode or a kind of check in its enum. Which of the three it is depends on the
-/// key's object. It selects the default, and decides whether the key applies at all.
+/// Which variety of an object a key is read in. At the top level that is the `profile`, in a handler its `mode`, and in
+/// a check its kind, such as `tcp`. The number is the position in the respective enum. It selects the key's default,
+/// and decides whether the key applies at all.
 pub type Variant = usize;
 
 /// What a key's value must be. Ranges include both ends, and strings are measured in bytes.
@@ -82,14 +85,15 @@ pub enum Type {
 /// What applies if the file does not set a key.
 #[derive(Clone, Copy)]
 pub enum Unset {
-    /// The key's reader decides.
+    /// There is no declared default. The code that reads the key decides.
     NoDefault,
     Required,
+    /// The default of a flag.
     False,
     Text(&'static str),
-    /// A number, milliseconds or bytes for each [`Variant`].
+    /// The default for each [`Variant`]. A duration is in milliseconds, and a size in bytes.
     Number([u32; VARIANTS_MAX]),
-    /// A position in [`Key::words`] for each [`Variant`].
+    /// The default for each [`Variant`], as a position in [`Key::words`].
     Word([u8; VARIANTS_MAX]),
 }
 
@@ -99,12 +103,15 @@ pub enum Format {
     Anything,
     Printable,
     WithoutNul,
+    /// The name of an app or a handler.
     Name,
     SiteName,
+    /// DNS names with spaces between them.
     DnsNames,
     NodeName,
     ClusterName,
     TagName,
+    /// The name of an environment variable.
     Variable,
     User,
     HeaderName,
@@ -112,14 +119,22 @@ pub enum Format {
     HttpUrl,
     HttpsUrl,
     PathOrUrl,
+    /// An entry of `copy`: a folder or a database.
     Data,
     Ip,
+    /// An IP address with an optional port.
     Socket,
+    /// An IP address or a host name, with an optional port.
     JoinTarget,
+    /// A network such as `203.0.113.0/24`, or a single address.
     Network,
+    /// An IP address or `localhost`, with a port.
     Tcp,
+    /// The `address` of an HTTPS check.
     CheckAddress,
+    /// The `tcp://` or `http://` URL of a witness.
     Witness,
+    /// `off`, or a URL with `{addr}` as its host.
     Verify,
     GossipKey,
 }
@@ -158,6 +173,7 @@ impl Key {
         str::from_utf8(&self.name[..self.name_length.into()]).unwrap_or_default()
     }
 
+    /// Whether the key applies in this variant.
     pub fn is_for(&self, variant: Variant) -> bool {
         self.only == 0 || self.only & (1 << variant) != 0
     }
@@ -240,4 +256,5 @@ pub const PATH_MAX: u32 = 4_095;
 pub(super) const SOCKET_PATH_MAX: u32 = 107;
 /// The most profiles or modes.
 pub(super) const VARIANTS_MAX: usize = 5;
+/// The room for a key's name, in bytes.
 const NAME_LENGTH_MAX: usize = 22;

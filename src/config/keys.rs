@@ -1,4 +1,5 @@
-//! Gossip keys: base64 in the file or in a key file (Serf's keyring format).
+//! Reads the keys that encrypt the gossip. They are base64 strings, either in the configuration's `keys` or in a
+//! separate key file, which has the format of Serf's keyring.
 
 use super::NodeContext;
 use super::file::{self, Spot, Value};
@@ -17,6 +18,7 @@ pub(super) fn read(report: &mut Report, config: &Section<'_, Top>, context: &mut
         if config.is_set(&top::KEYS_FILE) {
             report.at(spot, "cannot be combined with keys_file; use only one of them");
         }
+        // This is an error if other users can read the configuration file.
         if let Err(why) = context.secrets_allowed {
             report
                 .at(spot, format!("{why}; a file with keys must be readable by its owner only (chmod 600)"));
@@ -30,6 +32,7 @@ pub(super) fn read(report: &mut Report, config: &Section<'_, Top>, context: &mut
         let parsed = (context.read_secret)(path).and_then(|text| parse_file(&text));
         ring = report.ok(spot, parsed).unwrap_or_default();
     }
+    // `check-config --show` prints only the number of keys, under a comment key.
     report.hide(&top::KEYS_FILE);
     report.show_as("// keys", format!("{} (not shown)", ring.keys.len()));
     ring
@@ -46,17 +49,18 @@ pub fn file_text(keys: &KeyRing) -> String {
 pub fn parse_file(text: &str) -> Result<KeyRing, String> {
     let list: Value<'_> = file::parse(text)
         .map_err(|e| format!("the file is not a JSON list of keys: line {}: {}", e.line, e.text))?;
+    // A `Spot` is a value with its path. The list is the whole file, so its path is empty.
     let spot = Spot { path: String::new(), value: &list };
     let Some(items) = spot.list(&mut Report::default()) else {
         return Err(format!("the file must hold a JSON list of keys, not {}", list.kind_name()));
     };
-    let mut wrong = None;
+    let mut first_error = None;
     let ring = decode(&items, &mut |spot, what| {
         let (line, column) = file::LineCounter::new(text).of(spot.value.at);
-        wrong.get_or_insert_with(|| format!("line {line}, column {column} of the file: {what}"));
+        first_error.get_or_insert_with(|| format!("line {line}, column {column} of the file: {what}"));
     });
-    match wrong {
-        Some(wrong) => Err(wrong),
+    match first_error {
+        Some(first_error) => Err(first_error),
         None if items.is_empty() => Err("the file holds no key; `picored keygen` makes one".into()),
         None => Ok(ring),
     }

@@ -19,6 +19,7 @@ const PART_NAME_MAX: usize = 128;
 
 /// Why a node's tags could exceed a limit.
 pub struct TagsProblem {
+    /// The message for the operator.
     pub text: String,
     pub blame: TagsBlame,
 }
@@ -35,20 +36,24 @@ pub enum TagsBlame {
 pub fn problem(config: &agent::Config) -> Option<TagsProblem> {
     let cluster = &config.membership;
     let node = Node { cluster: &cluster.cluster, gossip: None, publish: &config.publish, tags: &config.tags };
+    // `longest` returns the node's tags, each with the longest value that it can take.
     let all = longest(&node, &config.apps, &config.handlers);
     let total = size(&all);
     if total <= META_MAX {
         return None;
     }
-    // Serf agents cannot read long tags, so the operator's tags must fit into the metadata itself.
+    // The node needs long tags. Serf agents cannot read those, so the tags that do not belong to an app or a handler,
+    // including the operator's own, must still fit into the metadata.
     let mut in_meta = longest(&node, &[], &[]);
     if size(&in_meta) <= META_MAX {
-        // The entry that announces the long tags needs room there too.
+        // The entry that announces the long tags needs room there too. Only its size matters, so it is built for empty
+        // long tags, and with the suffix that makes it longest (`true`).
         in_meta.push(Announcement::entry(&[], true));
     }
     if let Some(text) = too_long(&in_meta) {
         return Some(TagsProblem { text, blame: TagsBlame::OwnTags });
     }
+    // Long tags only work in a cluster of limited size.
     let (servers, apps) = (cluster.members.len().max(cluster.join.len()), config.apps.len());
     if servers > LONG_TAGS_NODES_MAX || servers * apps > INSTANCES_MAX {
         let text = format!(
@@ -58,7 +63,8 @@ pub fn problem(config: &agent::Config) -> Option<TagsProblem> {
         );
         return Some(TagsProblem { text, blame: TagsBlame::AppsAndHandlers });
     }
-    // The other half is kept for the tags that come and go, such as the causes of failures.
+    // These permanent tags may use only half of the limits for long tags. The other half is kept for the tags that come
+    // and go, such as the causes of failures.
     let (bytes_max, count_max) = (LONG_TAGS_MAX / 2, LONG_TAGS_COUNT_MAX / 2);
     if total <= bytes_max && all.len() <= count_max {
         return None;

@@ -66,22 +66,27 @@ pub use server::Server;
 /// A checked configuration.
 #[derive(Clone, PartialEq)]
 pub struct Config {
-    /// The addresses to try in order. The default is dual stack, then 0.0.0.0.
+    /// The addresses at which to listen for gossip, to be tried in order. The default is `[::]`, for IPv6 and IPv4, and
+    /// then 0.0.0.0.
     pub bind: Vec<SocketAddr>,
-    /// Defaults to a specific `bind` address. If it is `None`, the driver detects the address.
+    /// The address at which the peers reach this node. If it is `None`, the driver detects the address.
     pub advertise: Option<SocketAddr>,
+    /// The path of the control socket.
     pub control: Box<str>,
+    /// The path of the state file.
     pub state: Box<str>,
     pub log: Log,
+    /// The preset for the timing of gossip.
     pub profile: Profile,
     /// The agent's settings. `membership.advertise` is the unspecified address until one is configured or detected.
     pub agent: agent::Config,
     /// Warnings, such as a cluster of two without a witness.
     pub notes: Vec<Problem>,
-    /// The programs for the driver to check. Each `text` is a program's path.
+    /// The programs that the file names, for the driver to check. These are no problems yet. The type is reused because
+    /// it has a position in the file, and each `text` is a program's path.
     pub programs: Vec<Problem>,
-    /// The problem that this machine is not in `nodes`. The daemon refuses that, but `check-config` may run on a
-    /// workstation.
+    /// Set if the file has `nodes`, but no entry for this machine. The daemon refuses to start then. It is no ordinary
+    /// error, because `check-config` may run on a workstation.
     pub unlisted: Option<Problem>,
     /// The entries of `nodes`, for the command line. The daemon drops them.
     pub servers: Vec<Server>,
@@ -103,8 +108,9 @@ pub type ReadSecret<'a> = &'a mut dyn FnMut(&str) -> Result<String, String>;
 impl Config {
     /// Validates the whole file and returns all problems in file order.
     ///
-    /// `read_secret` reads `keys_file` and `env_file`, and must reject a file that other users can read.
-    /// `secrets_allowed` is an error if the configuration's own permissions are too open for keys.
+    /// `default_node` is the host name, which is the node's name unless the file sets `node`. `read_secret` reads
+    /// `keys_file` and `env_file`, and must reject a file that other users can read. `secrets_allowed` is an error if
+    /// other users can read the configuration itself, which then must not contain secrets.
     pub fn parse(
         text: &str,
         default_node: &str,
@@ -113,11 +119,13 @@ impl Config {
     ) -> Result<Self, Vec<Problem>> {
         let mut value = file::parse(text).map_err(|problem| vec![problem])?;
         let mut report = Report::default();
+        // Warn of leftover placeholders, and copy each app and handler with `{site}` in its name for every site.
         examples::note(&mut report, &value);
         sites::expand(&mut report, &mut value);
         let config = reading::read(&mut report, &value, default_node, &secrets_allowed, read_secret);
         let config = report.finish(text, config)?;
 
+        // The daemon gets the result from a child, in a packed form. Make sure that packing loses nothing.
         debug_assert!(reads_back(&config), "the daemon would get another configuration from its child");
         Ok(config)
     }
@@ -128,6 +136,7 @@ pub fn effective_values(text: &str, default_node: &str, read_secret: ReadSecret<
     let mut value = file::parse(text).ok()?;
     let mut report = Report::default();
     sites::expand(&mut report, &mut value);
+    // This makes the report collect the value of each key that is read.
     report.shown = Some(serde_json::Map::new());
     reading::read(&mut report, &value, default_node, &Ok(()), read_secret);
     report.is_good().then(|| report.shown.into())
@@ -136,12 +145,13 @@ pub fn effective_values(text: &str, default_node: &str, read_secret: ReadSecret<
 /// The node for which the file is read.
 struct NodeContext<'a> {
     name: &'a str,
+    /// The node's own entry in `nodes`.
     entry: Option<&'a ListedNode<'a>>,
     nodes: &'a Nodes<'a>,
     /// An error if the file is too open to contain secrets. See [`Config::parse`].
     secrets_allowed: &'a Result<(), String>,
     read_secret: ReadSecret<'a>,
-    /// Whether this is the first reading, for this machine. Later readings check each entry of `nodes`, and skip what all
-    /// entries share.
+    /// The file is first read for this machine, and then again for each entry of `nodes`. This is set during the first
+    /// reading. The later ones skip the settings that are the same for all servers.
     is_first_reading: bool,
 }

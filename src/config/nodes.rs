@@ -28,10 +28,13 @@ pub struct ListedNode<'v> {
     pub section: Section<'v, NodeEntry>,
     /// The address at which the other nodes reach this one, if its entry gives one.
     pub gossip: Option<SocketAddr>,
+    /// The addresses in the entry's `publish`.
     publish: Vec<IpAddr>,
 }
 
 impl<'v> Nodes<'v> {
+    /// Reads the entries. Warns of an entry that shares an address with another, or that has no address to be joined
+    /// at.
     pub fn read(report: &mut Report, root: &Section<'v, Top>) -> Self {
         let mut nodes: Vec<ListedNode<'v>> = Vec::new();
         for (name, at, spot) in root.field(&top::NODES).members(report) {
@@ -103,14 +106,15 @@ impl<'v> Nodes<'v> {
         ))
     }
 
-    /// Warns of an address outside the entries, which all servers would take for their own.
+    /// Warns if `field` is set and there are several servers. `field` is an address outside the entries, so every
+    /// server would take it for its own.
     pub fn note_common(&self, report: &mut Report, field: &AnyField<'_, '_>) {
         if self.0.len() > 1 {
             field.warn(report, "is one server's address, but applies to all in \"nodes\"");
         }
     }
 
-    /// The default of `join`.
+    /// The default of `join`: the gossip addresses of all entries.
     pub fn join(&self) -> Vec<Target> {
         let mut targets = Vec::new();
         for target in self.iter().filter_map(|node| node.gossip).map(Target::Addr) {
@@ -126,6 +130,7 @@ impl<'v> Nodes<'v> {
         if self.0.is_empty() {
             return;
         }
+        // The report is discarded, because the list's own reader reports a value of the wrong type.
         for spot in field.list(&mut Report::default()) {
             if let Some(name) = spot.value.text().filter(|name| self.find(name).is_none()) {
                 let text = format!("there is no node {} in \"nodes\"", quoted(name));
@@ -135,7 +140,8 @@ impl<'v> Nodes<'v> {
     }
 }
 
-/// The first published address of a family on which the node listens, with the port of `bind`.
+/// The first address in `publish` at which the node can be reached for gossip, with the port of `bind`. An IPv6 address
+/// only counts if the node listens on IPv6.
 fn first_reachable(publish: &[IpAddr], bind: &[SocketAddr]) -> Option<SocketAddr> {
     let listens_on_ipv6 = bind.iter().any(SocketAddr::is_ipv6);
     let ip = publish.iter().find(|ip| ip.is_ipv4() || listens_on_ipv6)?;
@@ -147,6 +153,7 @@ impl<'v> ListedNode<'v> {
     fn new(name: &'v str, section: Section<'v, NodeEntry>, root: &Section<'v, Top>) -> Self {
         let quiet = &mut Report::default();
         let publish = publish::addresses(quiet, section.field(&node::PUBLISH));
+        // `overlaid` is the top level with this entry's addresses in place of the common ones.
         let GossipAddresses { bind, advertise } =
             gossip_address::read_written(quiet, &root.overlaid(&section));
         // An address from the top level is the same for all entries, so it does not locate this node.
@@ -160,8 +167,8 @@ impl<'v> ListedNode<'v> {
         self.publish.iter().any(|addr| other.publish.contains(addr))
     }
 
-    /// The default of `advertise`: a published address at which the others look for this node. Behind NAT, the node
-    /// could not detect it.
+    /// The first of this node's published addresses that is also in `join`, so that the other nodes contact it there.
+    /// It is the default of `advertise`, because a node behind NAT could not detect that address by itself.
     pub fn joined_at(&self, join: &[Target], port: u16) -> Option<SocketAddr> {
         let mut addrs = self.publish.iter().map(|&ip| SocketAddr::new(ip, port));
         addrs.find(|&addr| join.contains(&Target::Addr(addr)))

@@ -14,7 +14,7 @@ use super::{NodeContext, address};
 use crate::collections::sorted_map::SortedMap;
 use crate::membership::{Cidr, Target};
 
-/// Reads `join`. If it is not set, the entries of `nodes` are joined.
+/// Reads `join`. If it is not set, it defaults to the gossip addresses of the entries in `nodes`.
 pub fn join(
     report: &mut Report,
     root: &Section<'_, Top>,
@@ -36,12 +36,15 @@ pub fn join(
     targets
 }
 
+/// Reads the entries of `join`. An exact duplicate is an error, and a second spelling of one host name gets a warning.
 fn listed_targets(report: &mut Report, root: &Section<'_, Top>, allow: &[Cidr]) -> Vec<Target> {
     let mut targets = Vec::new();
     let mut seen = SortedMap::default();
-    // The first spelling of each host name, by its normal form and port.
+    // The host names so far, as they were written. The key is the name in lower case and without a final dot, and the
+    // port.
     let mut hosts: SortedMap<(String, u16), Box<str>> = SortedMap::default();
     for (text, spot) in root.field(&top::JOIN).texts(report, "entries") {
+        // Warn of an IPv6 address that is probably a mistake, such as `::1:7946`.
         warn_if_unclear(report, &spot, text);
         let Some(target) = report.ok(&spot, address::join_target(text)) else { continue };
         if seen.get(&target).is_some() {
@@ -80,10 +83,12 @@ fn check_allowed(report: &mut Report, spot: &Spot<'_>, target: &Target, allow: &
 /// Reads `members`, adds the entries of `nodes`, and warns if this node is not among them.
 pub fn members(report: &mut Report, root: &Section<'_, Top>, context: &NodeContext<'_>) -> Vec<Box<str>> {
     let mut names = node_names(report, root.field(&top::MEMBERS));
+    // Drop the names that `nodes` has too, so that none appears twice.
     names.retain(|name| context.nodes.find(name).is_none());
     names.extend(context.nodes.names().map(Into::into));
     let node = context.name;
     if !names.iter().any(|name| name.as_ref() == node) {
+        // Look for a name that differs from this node's only in case or by its domain.
         let meant = names.iter().find(|name| Target::are_alike(name, node));
         let meant = meant.map_or(String::new(), |name| {
             format!(
@@ -104,6 +109,7 @@ pub fn allow(report: &mut Report, root: &Section<'_, Top>) -> Vec<Cidr> {
     for (text, spot) in root.field(&top::ALLOW).texts(report, "entries") {
         warn_if_unclear(report, &spot, text);
         let Some(network) = report.ok(&spot, address::cidr(text)) else { continue };
+        // A bare `0.0.0.0` or `::` is a single address, and not the wildcard that the operator probably meant.
         if network.addr.is_unspecified() && network.prefix != 0 && !text.contains('/') {
             report.warn(&spot, format!("{text} matches no host; to allow all, write {text}/0"));
         }

@@ -13,11 +13,13 @@ pub struct Problem {
     pub path: String,
     /// The message, such as `unknown key; did you mean "interval"?`.
     pub text: String,
-    /// How many problems it stands for. Only the last entry of a list that was cut has more than 1.
+    /// How many problems this entry stands for. It is 1, except for the entry "and N more" that ends a list which was
+    /// too long.
     pub count: usize,
 }
 
 impl Problem {
+    /// A problem without a position in the file.
     pub fn unplaced(path: &str, text: String) -> Self {
         Self::placed((0, 0), path, text)
     }

@@ -1,4 +1,5 @@
-//! The gossip timing profiles and their overrides.
+//! Reads the timing of the gossip. The setting `profile` chooses a preset, and single keys can override most of its
+//! values.
 
 use core::time::Duration;
 
@@ -14,14 +15,17 @@ pub fn timing(name: &str) -> Timing {
     read(&mut Report::default(), &file)
 }
 
-/// Reads the timing of the file's profile. `schema::top` has the values that a key can override.
+/// Reads the timing of the file's profile. The values that a key can override are declared in `schema::top`, with a
+/// default for each profile.
 ///
 /// `lan`, `wan` and `local` come from memberlist's config.go. `picored` is for distant servers. It is based on `wan`,
 /// but detects a dead server sooner.
 ///
-/// A `reclaim_after` of 0 lets a failed member return at a new address immediately. In memberlist, 0 means
-/// never.
+/// `reclaim_after` is how long a failed member must wait before it may return at a new address. Here 0 means at once,
+/// whereas in memberlist it means never.
 pub(super) fn read(report: &mut Report, file: &Section<'_, Top>) -> Timing {
+    // No key overrides these three: the factor for how often gossip repeats a message, how long a failed member still
+    // gets gossip, and the timeout of a TCP exchange.
     let (retransmit_mult, to_the_dead_secs, tcp_timeout_secs) = match file.profile() {
         Profile::Lan => (4, 30, 10),
         Profile::Wan => (4, 60, 30),
@@ -41,7 +45,8 @@ pub(super) fn read(report: &mut Report, file: &Section<'_, Top>) -> Timing {
         gossip_to_the_dead: Duration::from_secs(to_the_dead_secs),
         tcp_timeout: Duration::from_secs(tcp_timeout_secs),
     };
-    // Indirect pings need what is left of the interval after the timeout (SWIM 3.1).
+    // When a ping has timed out, other members are asked to ping in the rest of the interval. So some of the interval
+    // must be left (SWIM 3.1).
     if timing.probe_timeout >= timing.probe_interval
         && let Some(spot) = file.spot(&top::PROBE_TIMEOUT).or_else(|| file.spot(&top::PROBE_INTERVAL))
     {

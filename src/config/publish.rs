@@ -11,7 +11,7 @@ use super::section::Section;
 use super::setting::List;
 use crate::agent;
 
-/// Reads a list of addresses to publish.
+/// Reads a list of addresses to publish. Invalid and repeated ones are reported and left out.
 pub fn addresses(report: &mut Report, field: Field<'_, '_, List>) -> Vec<IpAddr> {
     let (mut addresses, mut known) = (Vec::new(), BTreeSet::new());
     for (text, spot) in field.texts(report, "addresses") {
@@ -23,6 +23,7 @@ pub fn addresses(report: &mut Report, field: Field<'_, '_, List>) -> Vec<IpAddr>
         if address::is_private(ip) {
             report.warn(&spot, format!("{ip} is a private address"));
         }
+        // The last group of an IPv6 address may have been meant as a port.
         if let Some(how) = address::unclear_port(text) {
             report.warn(&spot, format!("{how}, but no port is allowed here"));
         }
@@ -32,13 +33,16 @@ pub fn addresses(report: &mut Report, field: Field<'_, '_, List>) -> Vec<IpAddr>
     addresses
 }
 
-/// Warns if `publish` seems to list all servers. A dead server's address would then stay published.
+/// Warns if `publish` seems to list other servers' addresses too. This server would keep those in DNS even after their
+/// own server has died.
 pub fn warn_of_other_servers(report: &mut Report, root: &Section<'_, Top>, addresses: &[IpAddr]) {
     let ipv4 = addresses.iter().filter(|ip| ip.is_ipv4()).count();
-    if ipv4.max(addresses.len() - ipv4) <= 1 {
+    let ipv6 = addresses.len() - ipv4;
+    if ipv4 <= 1 && ipv6 <= 1 {
         return;
     }
 
+    // Count the published addresses that are also in `join`. The mistakes in `join` are reported elsewhere.
     let joins = root.field(&top::JOIN).list(&mut Report::default());
     let hosts = joins.iter().filter_map(|spot| address::host_port(spot.value.text()?).ok());
     let is_joined = |ip: &&IpAddr| hosts.clone().any(|(host, _)| host == Host::Ip(**ip));
@@ -51,13 +55,15 @@ pub fn warn_of_other_servers(report: &mut Report, root: &Section<'_, Top>, addre
     }
 }
 
-/// Returns a warning if handlers would publish a private gossip address by default. Loopback is exempt
-/// because it is used for experiments.
+/// Returns a warning if a private address would end up in DNS by default. Without `publish`, handlers publish
+/// `advertise`, the node's gossip address. Loopback gets no warning, because it is used for experiments.
 pub fn private_default(agent: &agent::Config, advertise: IpAddr) -> Option<String> {
-    let is_published = agent.publish.is_empty()
-        && agent.apps.iter().any(|app| app.publish.is_empty() && app.check.is_served())
-        && agent.handlers.iter().any(|handler| handler.mode.publishes());
-    (is_published && address::is_private(advertise) && !advertise.is_loopback()).then(|| {
+    let uses_gossip_address = agent.publish.is_empty()
+        && agent.apps.iter().any(|app| app.publish.is_empty() && app.check.is_served());
+    let has_publishing_handler = agent.handlers.iter().any(|handler| handler.mode.publishes());
+    let is_private = address::is_private(advertise) && !advertise.is_loopback();
+
+    (uses_gossip_address && has_publishing_handler && is_private).then(|| {
         format!(
             "is not set, so handlers would publish this node's gossip address, {advertise}, which is \
              private; list the public address, or this one if you want it published"

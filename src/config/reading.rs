@@ -2,6 +2,9 @@
 //!
 //! The file is read once for this machine. The parts that can differ between servers are then read again for each entry
 //! of `nodes`, so that a mistake which affects only another server is found here too.
+//!
+//! `report` collects errors and warnings, and the values that `check-config --show` prints. `report.nested` puts those
+//! values under a key. A *spot* is a value with its place in the file.
 
 use super::file::{self, Spot};
 use super::gossip_address::{self, GossipAddresses};
@@ -33,7 +36,8 @@ pub fn read(
     let nodes = Nodes::read(report, &root);
     let name = cluster::node_name(report, &root, host_name);
 
-    // A machine that is not listed shows the first entry's settings.
+    // If `nodes` does not list this machine, the file is read for its first entry instead. So `check-config` works on a
+    // workstation too.
     let entry = nodes.find(name).or(nodes.iter().next());
     let mut secrets = SecretsCache::default();
     let mut context = NodeContext {
@@ -47,6 +51,8 @@ pub fn read(
     let mut config = read_node(report, &root, &mut context);
     config.servers = read_servers(report, &root, context, config.agent.clone());
 
+    // `setup` has hashes of the file, by which nodes notice that their files differ. The operator can turn that off in
+    // `safety.without`.
     if !config.agent.safety.without.contains(&Waiver::SameSetup) {
         config.agent.setup = setup::read(file);
     }
@@ -82,6 +88,7 @@ fn read_node(report: &mut Report, common: &Section<'_, Top>, context: &mut NodeC
         status_page,
         setup: None,
     };
+    // Estimate the number of other servers from `members` and `join`, to warn a small cluster that has no witness.
     let peers = agent.membership.members.iter().filter(|name| ***name != *agent.membership.node).count();
     safety::note_no_witness(report, root, &agent.safety, peers.max(agent.membership.join.len()));
     read_tags(report, root, context.entry, &mut agent);
@@ -96,6 +103,7 @@ fn read_node(report: &mut Report, common: &Section<'_, Top>, context: &mut NodeC
         log: report.nested(top::LOG.name(), |report| read_log(report, root)),
         profile: root.profile(),
         agent,
+        // `read` and `Report::finish` fill in the remaining fields.
         notes: Vec::new(),
         programs: Vec::new(),
         unlisted: None,
@@ -138,6 +146,7 @@ fn read_tags(
     agent.publish = publish::addresses(report, root.field(&top::PUBLISH));
     publish::warn_of_other_servers(report, root, &agent.publish);
     agent.tags = report.nested(top::TAGS.name(), |report| tags::read(report, root, entry, &agent.apps));
+    // Warn if a private gossip address would be published because `publish` is not set.
     if let Some(text) = publish::private_default(agent, agent.membership.advertise.ip()) {
         report.note(root.at, top::PUBLISH.name(), text);
     }
@@ -146,7 +155,8 @@ fn read_tags(
     }
 }
 
-/// Reports that the node's tags are too large, at the first key that is set among those which could be the cause.
+/// Reports that the node's tags are too large. `blame` says which part of the file has to shrink. `blamed` is the first
+/// key of that part that the file sets.
 fn report_large_tags(
     report: &mut Report,
     root: &Section<'_, Top>,
@@ -160,15 +170,19 @@ fn report_large_tags(
         }
     };
     match (entry, blamed) {
+        // Too many apps or handlers: refuse the whole file as too large, with only this message.
         (_, Some(spot)) if blame == TagsBlame::AppsAndHandlers => {
             report.refuse(spot.value.at, &spot.path, text)
         }
+        // The node's own tags are too large. Point to its entry in `nodes`, or else to the key, or else to the whole
+        // file.
         (Some(entry), _) => report.problem(entry.section.at, &entry.section.path, text),
         (None, Some(spot)) => report.at(spot, text),
         (None, None) => report.problem(root.at, "", text),
     }
 }
 
+/// Reads `status_page`. Returns `None` if it has no `folder`, so that no page is written.
 fn read_status_page(report: &mut Report, root: &Section<'_, Top>) -> Option<Page> {
     let section = root.child(&top::STATUS_PAGE, report);
     let shown = section.get(&status_page::SHOW, report);

@@ -1,8 +1,11 @@
 //! Compares the running configuration with a reloaded one.
 //!
-//! A change falls into one of three groups. Most take effect at once. Some, such as the addresses of the sockets, need a
-//! restart. The third group affects this node's tags, and takes effect at once only if the new tags fit into their size
-//! limit. The cluster's name is a tag too and keeps its old value until a restart, so a valid file may not fit before then.
+//! A change falls into one of three groups. Most take effect at once. Some, such as the addresses of the sockets, need
+//! a restart. The third group affects this node's tags, and takes effect at once only if the new tags fit into their
+//! size limit.
+//!
+//! Even a valid file can fail that test. The cluster's name is a tag too, and keeps its old value until a restart. If
+//! the new file has a shorter name and more tags, those may not fit beside the old name.
 
 use super::key::Key;
 use super::schema::top;
@@ -14,23 +17,26 @@ impl Config {
     /// Adopts the settings that can change at run time and returns them for the agent. The others keep their
     /// old values, so each reload reports them until a restart.
     pub fn reload(&mut self, new: Self) -> Reload {
+        // Sort the changed keys into the three groups.
         let mut at_restart = changes_needing_restart(self, &new);
         let tag_changes = changes_affecting_tags(self, &new);
         let fits = self.new_tags_fit(&new);
         let running = &mut self.agent;
         let reloaded = new.agent;
+        // `Changeable` has those settings of the gossip that a reload can change.
         let membership = Changeable::of(&reloaded.membership);
-        let before = &mut running.membership;
+        let old_membership = &mut running.membership;
         let compared = [
-            (&top::JOIN.key, before.join != membership.join),
-            (&top::MEMBERS.key, before.members != membership.members),
-            (&top::ALLOW.key, before.allow != membership.allow),
-            (&top::FORGET_AFTER.key, before.forget_after != membership.forget_after),
+            (&top::JOIN.key, old_membership.join != membership.join),
+            (&top::MEMBERS.key, old_membership.members != membership.members),
+            (&top::ALLOW.key, old_membership.allow != membership.allow),
+            (&top::FORGET_AFTER.key, old_membership.forget_after != membership.forget_after),
             (&top::SAFETY.key, running.safety != reloaded.safety),
             (&top::STATUS_PAGE.key, running.status_page != reloaded.status_page),
             (&top::LOG.key, self.log != new.log),
         ];
         let mut changed = differing(&compared);
+        // Adopt the settings that affect the tags, or leave them for a restart.
         if fits {
             changed.extend(tag_changes);
             running.tags = reloaded.tags;
@@ -41,17 +47,20 @@ impl Config {
         } else {
             at_restart.extend(tag_changes);
         }
+        // Adopt the settings that always take effect at once.
         running.safety = reloaded.safety;
         running.status_page = reloaded.status_page;
-        before.join.clone_from(&membership.join);
-        before.members.clone_from(&membership.members);
-        before.allow.clone_from(&membership.allow);
-        before.forget_after = membership.forget_after;
+        old_membership.join.clone_from(&membership.join);
+        old_membership.members.clone_from(&membership.members);
+        old_membership.allow.clone_from(&membership.allow);
+        old_membership.forget_after = membership.forget_after;
         self.log = new.log;
-        let before = core::mem::replace(&mut self.notes, new.notes);
-        // Ignore the position, which may have moved.
+
+        let old_notes = core::mem::replace(&mut self.notes, new.notes);
+        // Report only the warnings that the old file did not have. Their position is ignored, because lines may have
+        // moved.
         let is_new =
-            |note: &&Problem| before.iter().all(|old| (&old.path, &old.text) != (&note.path, &note.text));
+            |note: &&Problem| old_notes.iter().all(|old| (&old.path, &old.text) != (&note.path, &note.text));
         let notes =
             self.notes.iter().filter(is_new).map(|note| note.to_string().trim_start().to_owned()).collect();
         Reload {
@@ -80,7 +89,7 @@ impl Config {
     }
 }
 
-/// Returns the changed keys that affect the metadata.
+/// Returns the changed keys that affect this node's tags.
 fn changes_affecting_tags(running: &Config, reloaded: &Config) -> Vec<String> {
     let (agent, new) = (&running.agent, &reloaded.agent);
     let compared =
@@ -97,20 +106,22 @@ fn changes_affecting_tags(running: &Config, reloaded: &Config) -> Vec<String> {
 fn changes_needing_restart(running: &Config, reloaded: &Config) -> Vec<String> {
     let (agent, new) = (&running.agent, &reloaded.agent);
     let (member, new_member) = (&agent.membership, &new.membership);
-    let bind = running.bind != reloaded.bind;
+    let bind_differs = running.bind != reloaded.bind;
     let compared = [
         (&top::NODE.key, member.node != new_member.node),
         (&top::CLUSTER.key, member.cluster != new_member.cluster),
-        (&top::BIND.key, bind),
-        // By default it follows `bind`.
-        (&top::ADVERTISE.key, !bind && running.advertise != reloaded.advertise),
+        (&top::BIND.key, bind_differs),
+        // `advertise` follows `bind` by default, so it is only named if `bind` is unchanged.
+        (&top::ADVERTISE.key, !bind_differs && running.advertise != reloaded.advertise),
         (&top::PROFILE.key, running.profile != reloaded.profile),
         (&top::LABEL.key, member.label != new_member.label),
+        // `peers` is stored as the protocol versions that it selects.
         (&top::PEERS.key, member.delegate_versions != new_member.delegate_versions),
         (&top::STATE.key, running.state != reloaded.state),
         (&top::CONTROL.key, running.control != reloaded.control),
     ];
     let mut names = differing(&compared);
+    // A new profile changes the timing too, and is already listed.
     if running.profile == reloaded.profile {
         names.extend(timing(&member.timing, &new_member.timing));
     }

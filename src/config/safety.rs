@@ -13,7 +13,7 @@ use super::{lists, units, url};
 use crate::check::attempt::Target;
 use crate::safety::Config;
 
-/// `file` is the top level of the configuration.
+/// Reads `safety`. `file` is the top level of the configuration. `schema/safety.md` describes each key.
 pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
     let section = file.child(&top::SAFETY, report);
     let witness = witnesses(report, &section);
@@ -24,8 +24,8 @@ pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
         witness_min,
         half_delay: section.get(&safety::HALF_DELAY, report),
         has_nodes: file.is_set(&top::NODES),
-        // The deadtime rule applies to a cluster of two as well, unless the operator has chosen how long half a cluster
-        // waits.
+        // `half_delay` is how long exactly half of a cluster waits before it acts, such as one node of two. The
+        // deadtime rule may end that wait early for a pair of nodes, unless the operator has set `half_delay`.
         pair_deadtime: !section.is_set(&safety::HALF_DELAY),
         minority_delay: minority_delay(report, &section),
         on_no_quorum: section.get(&safety::ON_NO_QUORUM, report),
@@ -33,11 +33,14 @@ pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
         deadtime: deadtime(report, &section),
         settle: section.get(&safety::SETTLE, report),
         max_remove: max_remove(report, &section),
+        // The names of former servers, which are kept in maintenance if they come back.
         retired: lists::node_names(report, section.field(&safety::RETIRED)),
+        // The protections that the operator does without, so that picored does not warn about them.
         without: section.get(&safety::WITHOUT, report),
     }
 }
 
+/// Reads `minority_delay`, the time after which a minority of the cluster may act. `None` means never.
 fn minority_delay(report: &mut Report, section: &Section<'_, Safety>) -> Option<Duration> {
     let field = section.field(&safety::MINORITY_DELAY);
     match field.word(report) {
@@ -46,7 +49,10 @@ fn minority_delay(report: &mut Report, section: &Section<'_, Safety>) -> Option<
     }
 }
 
-/// Reads `deadtime`. It is off by default if the file sets `node_down_after`, because it would shorten that tolerance.
+/// Reads `deadtime`. `None` means off.
+///
+/// An operator who sets `node_down_after` has chosen how long a failed node stays in DNS. The deadtime rule would
+/// remove it sooner, so the rule is off by default in that case.
 fn deadtime(report: &mut Report, section: &Section<'_, Safety>) -> Option<Duration> {
     let field = section.field(&safety::DEADTIME);
     if section.is_set(&safety::NODE_DOWN_AFTER) && !field.is_set() {
@@ -59,6 +65,8 @@ fn deadtime(report: &mut Report, section: &Section<'_, Safety>) -> Option<Durati
     }
 }
 
+/// Reads `max_remove`, the largest percentage of an app's addresses that may be removed from DNS within 5 minutes.
+/// `None` means no limit.
 fn max_remove(report: &mut Report, section: &Section<'_, Safety>) -> Option<u8> {
     let field = section.field(&safety::MAX_REMOVE);
     if field.word(report) == Some(Off::Off) {
@@ -88,6 +96,7 @@ fn witnesses(report: &mut Report, section: &Section<'_, Safety>) -> Vec<Target> 
 /// Reads how many witnesses must answer.
 fn witness_min(report: &mut Report, section: &Section<'_, Safety>, witnesses: &[Target]) -> usize {
     let needed = section.get(&safety::WITNESS_MIN, report) as usize;
+    // Count the invalid entries too. They are already reported, and must not cause a second error here.
     let listed = section.field(&safety::WITNESS).list(&mut Report::default()).len();
     if needed > listed {
         section
@@ -100,6 +109,7 @@ fn witness_min(report: &mut Report, section: &Section<'_, Safety>, witnesses: &[
     needed
 }
 
+/// Formats a witness as it is written in the file.
 fn show_endpoint(target: &Target) -> String {
     match target {
         Target::Http(http) => format!("http://{}{}", http.host, http.path),
@@ -108,8 +118,10 @@ fn show_endpoint(target: &Target) -> String {
     }
 }
 
-/// Warns that the last node of a small cluster cannot act without a witness. `peers` is an upper bound,
-/// because `join` may list this node too.
+/// Warns that the last node of a cluster of two or three cannot act without a witness.
+///
+/// `peers` is the number of other nodes. It may be one too high, because `join` may list this node too. So the warning
+/// is given for up to three peers.
 pub fn note_no_witness(report: &mut Report, file: &Section<'_, Top>, config: &Config, peers: usize) {
     if config.quorum && config.witness.is_empty() && (1..=3).contains(&peers) {
         let text = "is not set: the last running node of two or three changes nothing, because it cannot tell \

@@ -1,8 +1,9 @@
 //! Reads one JSON object according to its settings in `schema`. A *field* is one key of that object, whether it is set or
 //! not, and a *spot* is a value with its place in the file. A *variant* is the profile or mode that selects the defaults.
 //!
-//! The compiler copies generic functions for each type. To keep the program small, these only make sure that a setting
-//! belongs to this kind of object, and leave the work to code that is not generic.
+//! The compiler makes a copy of a generic function for each type, which enlarges the program. So the generic methods
+//! here do very little. Their types make sure that a setting belongs to this kind of object, and the work is done in
+//! `field`, mostly by code that is not generic.
 
 use core::marker::PhantomData;
 use core::ops::Deref;
@@ -30,6 +31,7 @@ impl<'v, O: Object> Section<'v, O> {
         Self::of(ObjectValues::open(report, spot, O::KEYS))
     }
 
+    /// An object in which no key is set.
     pub fn empty() -> Self {
         Self::of(ObjectValues::empty(String::new(), 0))
     }
@@ -48,8 +50,8 @@ impl<'v, O: Object> Section<'v, O> {
         Section::of(self.field(setting).open(report, Inner::KEYS))
     }
 
-    /// Returns a key of this object without reading it. This is for lists and maps, and for readers that several keys
-    /// share.
+    /// Returns a key of this object without reading its value. Use this for a list or a map, or to pass the key to a
+    /// function that reads several keys alike.
     pub fn field<T>(&self, setting: &'static Setting<O, T>) -> Field<'_, 'v, T> {
         Field::new(&self.fields, setting)
     }
@@ -81,7 +83,8 @@ impl<'v> Section<'v, Top> {
         Profile::ALL[self.fields.variant]
     }
 
-    /// The top level as one node sees it: the addresses in its entry replace the common ones.
+    /// The top level as one node sees it. The addresses in the node's `entry` in `nodes` replace those at the top
+    /// level.
     pub fn overlaid(&self, entry: &Section<'v, NodeEntry>) -> Self {
         let mut fields = self.fields.clone();
         for (own, common) in &REPLACEMENTS {

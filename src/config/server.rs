@@ -13,15 +13,17 @@ pub struct Server {
     pub gossip: Option<SocketAddr>,
     /// The apps that it serves, with the addresses that it publishes for each.
     pub apps: Vec<(Box<str>, Vec<IpAddr>)>,
-    /// All of its addresses that the file names.
+    /// The server's own `publish` addresses, and its gossip address.
     pub addrs: Vec<IpAddr>,
 }
 
 impl Server {
+    /// Describes the server of `entry`. `agent` has the settings as they were read for that server.
     pub(super) fn new(entry: &ListedNode<'_>, agent: &agent::Config) -> Self {
         let gossip = Vec::from_iter(entry.gossip.map(|addr| addr.ip()));
         let of_app = |app: &agent::AppConfig| {
-            // An app's own addresses come first, then the node's, and last its gossip address.
+            // An app is published at its own `publish` addresses. If it has none, the node's are used, or else the
+            // node's gossip address.
             let addrs = [&app.publish, &agent.publish].into_iter().find(|addrs| !addrs.is_empty());
             (app.check.name.clone(), addrs.unwrap_or(&gossip).clone())
         };
@@ -30,6 +32,7 @@ impl Server {
         Self { name: entry.name.into(), gossip: entry.gossip, apps, addrs }
     }
 
+    /// The addresses that the server publishes for `app`. Empty if it does not serve the app.
     pub fn addresses(&self, app: &str) -> &[IpAddr] {
         self.apps.iter().find(|(name, _)| **name == *app).map_or(&[], |(_, addrs)| addrs)
     }

@@ -32,14 +32,17 @@ pub fn read(file: &Value<'_>) -> Option<Setup> {
     (servers > 0).then(|| Setup::new(servers, [hash(nodes), checks, alerts]))
 }
 
+/// The value at `key` in an object.
 fn member<'a>(object: &'a Value<'a>, key: &str) -> Option<&'a Value<'a>> {
     entries(object).find(|(name, _)| *name == key).map(|(_, value)| value)
 }
 
+/// The keys and values of the inner object at `key`. There are none if that key is missing.
 fn members<'a>(object: &'a Value<'a>, key: &str) -> impl Iterator<Item = (&'a str, &'a Value<'a>)> + use<'a> {
     member(object, key).into_iter().flat_map(entries)
 }
 
+/// The keys and values of an object. Any other value has none.
 fn entries<'a>(object: &'a Value<'a>) -> impl Iterator<Item = (&'a str, &'a Value<'a>)> {
     let all = if let Kind::Object(all) = &object.kind { &all[..] } else { &[] };
     all.iter().map(|entry| (&*entry.key, &entry.value))
@@ -58,6 +61,7 @@ fn hash(value: &Value<'_>) -> u32 {
         Kind::Bool(is_set) => u32::from(*is_set),
         Kind::Number(digits) => of_text(digits),
         Kind::Text(text) => of_text(without_secrets(text)),
+        // In a list the order does matter. Multiplying by 31, an arbitrary odd factor, makes the hash depend on it.
         Kind::List(items) => items.iter().fold(0, |sum, item| sum.wrapping_mul(31).wrapping_add(hash(item))),
         Kind::Object(_) => {
             let counted = entries(value).filter(|(key, _)| !IGNORED.contains(key));

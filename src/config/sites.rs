@@ -4,6 +4,8 @@
 //! each site. In the copy, `{site}` becomes the short name, `{names}` all DNS names, and `{host}` the first of them. The
 //! copies keep the template's position in the file, so that errors point there. `room` is the number of bytes that all
 //! further copies may take, so that a small file cannot expand without limit.
+//!
+//! `report` collects errors. A *spot* is a value with its place in the file.
 
 use std::{borrow::Cow, collections::BTreeSet};
 
@@ -66,6 +68,7 @@ impl SiteEntry {
     fn fill(&self, text: &mut Cow<'_, str>, room: &mut usize) -> Option<()> {
         let Self { name, dns_names } = self;
         let growth = text.matches('{').count() * (name.len() + dns_names.len());
+        // Each `{` may begin a placeholder. The 16 bytes are a flat charge for each key or value, however short.
         *room = room.checked_sub(16 + text.len() + growth)?;
 
         let host = dns_names.split(' ').next().unwrap_or_default().trim_end_matches('.');
@@ -74,8 +77,10 @@ impl SiteEntry {
     }
 }
 
-/// For a file without templates: removes from each node's `apps` the sites for which no app of that name exists. Deploy
-/// adds those apps to the file that it writes for the servers. Until then, the names must not be reported as unknown.
+/// Removes the names of sites that have no app yet from each node's `apps` list.
+///
+/// A file for `scripts/deploy` may have `sites` and no templates. Deploy then adds an app for each site to the file
+/// that it writes for the servers. A node's `apps` may already name those apps, which must not be reported as unknown.
 fn drop_from_nodes(file: &mut Value<'_>, sites: &[SiteEntry]) {
     let mut unused = Vec::from_iter(sites.iter().map(|site| &site.name));
     for app in member(file, top::APPS.name()).map(entries).unwrap_or_default() {
@@ -91,15 +96,17 @@ fn drop_from_nodes(file: &mut Value<'_>, sites: &[SiteEntry]) {
     }
 }
 
+/// The members of an object. Any other value has none.
 fn entries<'a, 'v>(object: &'a mut Value<'v>) -> &'a mut [Entry<'v>] {
     if let Kind::Object(entries) = &mut object.kind { entries } else { &mut [] }
 }
 
+/// The value at `key` in an object.
 fn member<'a, 'v>(object: &'a mut Value<'v>, key: &str) -> Option<&'a mut Value<'v>> {
     entries(object).iter_mut().find(|entry| entry.key == key).map(|entry| &mut entry.value)
 }
 
-/// Calls `fill` for each key and value until it fails. A value that is no string counts as an empty one.
+/// Calls `fill` for each key and each string within `value`, and stops as soon as it returns `None`.
 fn visit(value: &mut Value<'_>, fill: &mut dyn FnMut(&mut Cow<'_, str>) -> Option<()>) -> Option<()> {
     match &mut value.kind {
         Kind::Text(text) => return fill(text),
@@ -112,11 +119,13 @@ fn visit(value: &mut Value<'_>, fill: &mut dyn FnMut(&mut Cow<'_, str>) -> Optio
         }
         _ => {}
     }
+    // Any value other than a string is passed as an empty string, so that it uses up some `room` too.
     fill(&mut "".into())
 }
 
-/// The valid sites with their DNS names, if the file has the key.
+/// Reads the entries of `sites`, and reports the invalid ones. Returns `None` if the file lacks the key.
 fn read(report: &mut Report, file: &Value<'_>) -> Option<Vec<SiteEntry>> {
+    // This report is discarded, because the top level is opened again later, and its mistakes are reported then.
     let root = Section::<Top>::open(&mut Report::default(), &Spot { path: String::new(), value: file });
     let (mut sites, mut seen) = (Vec::new(), BTreeSet::new());
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b" .-_*".contains(&byte);

@@ -1,4 +1,5 @@
-//! Reads one JSON value, whatever key it belongs to.
+//! The methods that read a [`Spot`], which is one JSON value with its path and position in the file. Each expects a
+//! certain type, and reports an error at that position if the value does not fit.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The operator's own tags.
+//! Reads `tags`, the operator's own tags for a node, and checks that their names do not clash with picored's.
 
 use super::field::Field;
 use super::nodes::ListedNode;
@@ -10,9 +10,11 @@ use super::setting::Map;
 use crate::agent::AppConfig;
 use crate::tags::Name;
 
+/// The names and values of tags.
 type OperatorTags = Vec<(Box<str>, Box<str>)>;
 
-/// Reads the common tags and those in the node's entry. The node's own value wins.
+/// Reads the tags at the top level, and those in the node's `entry` in `nodes`. If both set a tag, the entry's value
+/// wins.
 pub fn read(
     report: &mut Report,
     root: &Section<'_, Top>,
@@ -26,6 +28,7 @@ pub fn read(
     all
 }
 
+/// Reads one `tags` object. A tag whose name collides with one of picored's is left out.
 fn of_field(report: &mut Report, field: Field<'_, '_, Map>, apps: &[AppConfig]) -> OperatorTags {
     let mut tags = Vec::new();
     for (name, at, spot) in field.members(report) {
@@ -58,20 +61,23 @@ fn of_field(report: &mut Report, field: Field<'_, '_, Map>, apps: &[AppConfig]) 
 #[derive(Clone, Copy, PartialEq)]
 enum NameUse {
     Free,
-    /// picored has used the name since version 0.1, so it is an error. The text begins the message.
+    /// picored has used the name since version 0.1, so it is an error. The text is the start of the error message.
     Reserved(&'static str),
     /// A later version began to use the name. Old files must stay valid, so the tag is left out with a warning.
     Collides,
 }
 
+/// Finds out whether picored uses the tag name `name`. `Name` has a variant for each of picored's own tags.
 fn usage(name: &str, apps: &[AppConfig]) -> NameUse {
     let app = |name: &str| apps.iter().find(|app| *app.check.name == *name);
     let collides = match Name::parse(name) {
         None => false,
         Some(Name::Cluster | Name::Version | Name::Publish) => return NameUse::Reserved("is a tag"),
+        // These are prefixes, such as `a.` for the apps.
         Some(Name::App(_) | Name::PublishApp(_) | Name::Handler(_) | Name::Maint(_)) => {
             return NameUse::Reserved("begins like a tag");
         }
+        // The tags of later versions. Their meanings do not matter here.
         Some(
             Name::Start
             | Name::Claim
@@ -109,7 +115,8 @@ fn usage(name: &str, apps: &[AppConfig]) -> NameUse {
             | Name::Renewal
             | Name::Fingerprint,
         ) => true,
-        // These two have an app in their name. They collide only if picored would set them for an app of this file.
+        // These two have an app in their name. They collide only if picored would set them for an app of this file. It
+        // sets the observers' tag only for an app with the setting `outside`.
         Some(Name::Why(name)) => app(name).is_some(),
         Some(Name::Observer(name)) => app(name).is_some_and(|app| app.policy.outside.is_some()),
     };

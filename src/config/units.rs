@@ -5,6 +5,7 @@ use core::time::Duration;
 pub(super) const KIB: usize = 1 << 10;
 pub(super) const MIB: usize = 1 << 20;
 pub(super) const GIB: usize = 1 << 30;
+/// The units of a size, with their numbers of bytes. The three binary ones come first, in ascending order.
 const SIZE_UNITS: [(&str, u64); 6] = [
     ("KiB", KIB as u64),
     ("MiB", MIB as u64),
@@ -34,7 +35,7 @@ pub fn whole(text: &str) -> Option<u64> {
     if text.starts_with('+') { None } else { text.parse().ok() }
 }
 
-/// The inverse of [`size`].
+/// Formats a size with the largest binary unit that divides it exactly, or else as a plain number of bytes.
 pub fn show_size(bytes: u64) -> String {
     let exact = SIZE_UNITS[..3].iter().rev().find(|(_, factor)| bytes > 0 && bytes.is_multiple_of(*factor));
     exact.map_or_else(|| bytes.to_string(), |(unit, factor)| format!("{}{unit}", bytes / factor))

@@ -1,4 +1,4 @@
-//! Parses the URLs of checks, witnesses and `verify`. The errors are messages for the operator.
+//! Parses the URLs of checks, of witnesses, and of an app's setting `verify`. The errors are messages for the operator.
 
 use core::net::{Ipv4Addr, Ipv6Addr};
 
@@ -32,7 +32,8 @@ pub fn https(text: &str) -> Result<HttpTarget, String> {
     let (login, host) =
         authority.rsplit_once('@').map_or((None, authority), |(login, host)| (Some(login), host));
     let (name, port) = host_port(bracketed(host)?).map_err(|why| match path.contains('@') {
-        // The message would quote a part of the password.
+        // An `@` in the path suggests a password with a `/` or `?`, at which the URL was split too early. The usual
+        // error would then quote a part of that password.
         true => "in a password, write / as %2F and ? as %3F".into(),
         false => why,
     })?;
@@ -52,7 +53,8 @@ fn has_scheme(text: &str, scheme: &str) -> bool {
     text.split_once("://").is_some_and(|(its, _)| its.eq_ignore_ascii_case(scheme))
 }
 
-/// Returns what follows the scheme: the authority, and the path with the query.
+/// Checks that the URL has this scheme, and splits the rest in two. The first part is the *authority*,
+/// `user:password@host:port`. The second is the path with the query, and always begins with `/`.
 fn split<'a>(text: &'a str, scheme: &str) -> Result<(&'a str, String), String> {
     let Some((_, rest)) = text.split_once("://").filter(|_| has_scheme(text, scheme)) else {
         return Err(format!("{} does not begin with {scheme}://", quoted(&hidden(text))));
@@ -78,6 +80,8 @@ fn bracketed(host: &str) -> Result<&str, String> {
 
 /// Encodes `user:password` for basic authentication (RFC 7617). In the URL it may have percent escapes.
 pub fn credentials(login: &str) -> Box<str> {
+    // Decode the escapes. Each part after the first follows a `%`. If it does not begin with two hexadecimal digits,
+    // that `%` is kept as it is.
     let mut parts = login.split('%');
     let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
     for part in parts {
@@ -86,13 +90,15 @@ pub fn credentials(login: &str) -> Box<str> {
         bytes.push(byte.unwrap_or(b'%'));
         bytes.extend_from_slice(&part.as_bytes()[digits.map_or(0, str::len)..]);
     }
+    // A user without a password gets an empty one.
     if !login.contains(':') {
         bytes.push(b':');
     }
     base64::encode(&bytes).into()
 }
 
-/// An entry of `witness`: `tcp://ADDRESS:PORT` or `http://ADDRESS[:PORT]/…`. Any HTTP status is an answer.
+/// Parses an entry of `witness`: `tcp://ADDRESS:PORT` or `http://ADDRESS[:PORT]/…`. A witness only has to answer, so
+/// every HTTP status passes.
 pub fn witness(text: &str) -> Result<Target, String> {
     if let Some(rest) = text.strip_prefix("tcp://") {
         return literal(rest, None).map(|literal| Target::Tcp(literal.addr));
@@ -103,9 +109,9 @@ pub fn witness(text: &str) -> Result<Target, String> {
     Ok(Target::Http(HttpTarget { status: (100..=599).collect(), ..http(text)? }.into()))
 }
 
-/// Parses `verify`, which has `{addr}` as its address.
+/// Parses `verify`, such as `tcp://{addr}:443`. `{addr}` stands for the address of the server that is tested.
 pub fn verify(text: &str) -> Result<Verify, String> {
-    // Only a port or a path may follow. Digits would become part of the address.
+    // Only a port, a path or a query may follow `{addr}`. A digit, for example, would become part of the address.
     let follows = text.split_once("://{addr}").map(|(_, rest)| rest);
     if !follows.is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '/', '?'])) {
         return Err(format!(
@@ -113,6 +119,8 @@ pub fn verify(text: &str) -> Result<Verify, String> {
             quoted(text)
         ));
     }
+    // Put in a dummy address, so that the other parsers can be reused. `witness` parses both `tcp://` and `http://`.
+    // The result keeps neither that address nor the witness's list of status codes.
     let url = text.replacen("{addr}", "192.0.2.1", 1);
     let target = if has_scheme(text, "https") { Target::Http(https(&url)?.into()) } else { witness(&url)? };
     let port = target.addr().map_or(0, |addr| addr.port());

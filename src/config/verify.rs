@@ -5,8 +5,8 @@
 //! own checks. For example, if an HTTPS check expects a text on port 443, `tcp://{addr}:443` becomes that same request, and
 //! expects that text.
 //!
-//! *Extras* are a request's additional headers and its use of the PROXY protocol. The *site* is the name in its Host
-//! header.
+//! *Extras* are a request's additional headers and its use of the PROXY protocol. The *site's name* is the name in the
+//! request's Host header.
 
 use super::report::Report;
 use super::schema::app::{self, App};
@@ -17,6 +17,7 @@ use crate::check::CheckConfig;
 use crate::check::attempt::{Extras, HttpTarget, Target, Tls};
 use crate::safety::Verify;
 
+/// The error for an `https://` endpoint when no check gives the site's name, which TLS needs.
 const NO_SITE: &str = "https takes the site's name from an \"https\" check, and this app has none; test the \
     connection instead: \"tcp://{addr}:443\"";
 
@@ -35,6 +36,7 @@ pub fn read(report: &mut Report, section: &Section<'_, App>, checks: &[CheckConf
     }
 }
 
+/// The endpoint for an app that does not set `verify`. Warns if there is none, or if its port is probably not public.
 fn default_verify(report: &mut Report, section: &Section<'_, App>, checks: &[CheckConfig]) -> Option<Verify> {
     let port = checks.iter().find_map(|check| public_port(&check.target));
     if port.is_none() {
@@ -42,7 +44,8 @@ fn default_verify(report: &mut Report, section: &Section<'_, App>, checks: &[Che
              it still serves; set it to something like \"tcp://{addr}:443\", or to \"off\"";
         report.note(section.at, &section.field(&app::VERIFY).path(), text);
     }
-    // Behind a proxy, the app's own port is not reachable from other servers.
+    // A check of loopback at a port other than 80 or 443 suggests an app behind a proxy. Other servers could not reach
+    // that port.
     let checks_loopback =
         checks.iter().filter_map(|check| check.target.addr()).any(|addr| addr.ip().is_loopback());
     if let Some(port) = port
@@ -70,8 +73,10 @@ fn public_port(target: &Target) -> Option<u16> {
 /// Makes `verify` as strict as the app's HTTP or HTTPS check, because a dead server's address may have been
 /// reassigned.
 ///
-/// A check with the same port or path supplies the request and the expected response. For any other path only
-/// the headers are copied, which strict servers require. See also `safety::verify`.
+/// A `tcp://` endpoint takes over the whole request and the expected response from a check with the same port. An
+/// `http://` or `https://` endpoint does so from a check with the same scheme and path. If no check has its path, it
+/// only copies the site's name, the extras and the TLS settings, without which a strict server would refuse the
+/// request.
 fn tighten(verify: Verify, checks: &[CheckConfig]) -> Verify {
     let mut web_checks = checks.iter().filter_map(WebCheck::of);
     match verify {
@@ -87,7 +92,8 @@ fn tighten(verify: Verify, checks: &[CheckConfig]) -> Verify {
                 return repeat_check(port, check.http);
             }
 
-            // The scheme must match, so that the headers of an https check are never sent in the clear.
+            // No check has this path. Take the extras from a check with the same port. Its scheme must match too, so
+            // that the headers of an HTTPS check are never sent unencrypted.
             let same_port = same_scheme.clone().find(|check| check.public_port == port);
             let extras = same_port.map(|check| extras_at(port, check.http)).unwrap_or_default();
 
@@ -104,6 +110,7 @@ fn tighten(verify: Verify, checks: &[CheckConfig]) -> Verify {
 /// An HTTP or HTTPS check of the app.
 struct WebCheck<'a> {
     http: &'a HttpTarget,
+    /// The port at which other servers reach what the check tests.
     public_port: u16,
 }
 
@@ -147,6 +154,7 @@ fn site_name(http: &HttpTarget) -> Option<Box<str>> {
     address::literal(&http.host, Some(http.addr.port())).is_err().then(|| http.host.clone())
 }
 
+/// Formats the endpoint for `check-config --show`.
 pub fn show(verify: Option<&Verify>) -> String {
     match verify {
         None => "off".into(),

@@ -1,4 +1,4 @@
-//! An app's `version`: the file or page that tells which copy of the site a server has.
+//! Reads an app's `version`: the file or page that tells which release of the site a server has.
 
 use super::report::Report;
 use super::schema::app::{self, App};
@@ -9,6 +9,8 @@ use crate::check::attempt::{Body, HttpTarget, Target};
 use crate::check::{CheckConfig, https, version};
 use crate::text::passwords::hidden;
 
+/// Returns the file or page as a target, which the daemon reads like a check. Returns `None` if the key is not set, is
+/// invalid, or has no effect.
 pub fn read(
     report: &mut Report,
     section: &Section<'_, App>,
@@ -17,19 +19,23 @@ pub fn read(
 ) -> Option<Target> {
     let spot = section.spot(&app::VERSION)?;
     let text = section.get(&app::VERSION, report)?;
+    // `check-config --show` prints the value without any password.
     report.show(&app::VERSION, hidden(text));
 
     let target = section.field(&app::VERSION).parsed(report, target(text, checks, server))?;
+    // The version is only read after a check has passed.
     if checks.is_empty() {
         report.warn(spot, "has no effect without a check");
         return None;
     }
     if target.is_https() {
+        // Note that `picored-https` is needed, so that the driver tests that program later.
         report.program(spot, https::PROGRAM);
     }
     Some(target)
 }
 
+/// Parses a path or a URL. `server.fill` replaces `{addr}` with the address that this server publishes.
 fn target(text: &str, checks: &[CheckConfig], server: LocalServer<'_>) -> Result<Target, String> {
     let mut page = match text.split_once("://") {
         _ if text.starts_with('/') => return Ok(version::file_target(text)),
@@ -37,6 +43,7 @@ fn target(text: &str, checks: &[CheckConfig], server: LocalServer<'_>) -> Result
         Some(("https", _)) => url::https(&server.fill(text)?)?,
         _ => return Err("must be the absolute path of a file, or an http or https URL".into()),
     };
+    // Remember that the host was `{addr}`. Behind NAT, the driver connects to `localhost` instead.
     page.is_published = text.contains("//{addr}");
 
     if let Some(check) = checks.iter().find_map(|check| request_to_same_site(check, &page)) {
@@ -45,10 +52,11 @@ fn target(text: &str, checks: &[CheckConfig], server: LocalServer<'_>) -> Result
     Ok(Target::Http(HttpTarget { status: vec![200], body: Body::Version, ..page }.into()))
 }
 
-/// Returns the check's request if it goes to the same site as `page`. It then has the address, the headers and the
-/// certificates that the page needs.
+/// Returns the check's request if it goes to the same site as `page`. The page is then requested in the same way, with
+/// the check's address, headers and certificates.
 fn request_to_same_site<'a>(check: &'a CheckConfig, page: &HttpTarget) -> Option<&'a HttpTarget> {
     let Target::Http(request) = &check.target else { return None };
+    // Two HTTPS requests are compared by name, and two HTTP requests by address.
     let is_same = match (&request.tls, &page.tls) {
         (Some(_), Some(_)) => request.host == page.host,
         (None, None) => request.addr == page.addr,

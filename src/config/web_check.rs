@@ -1,4 +1,7 @@
-//! The settings of `http` and `https` checks.
+//! Reads the settings of `http` and `https` checks: the URL, the headers, and the expected status and body.
+//!
+//! `report` collects errors and warnings, and the values that `check-config --show` prints (`show`). A *spot* is a
+//! value with its place in the file.
 
 use core::net::IpAddr;
 
@@ -18,7 +21,7 @@ pub const ADDR: &str = "{addr}";
 /// The server that makes a check.
 #[derive(Clone, Copy)]
 pub struct LocalServer<'a> {
-    /// The first address that it publishes for the app, if the file tells.
+    /// The first address that the server publishes for the app, if the file gives one.
     pub addr: Option<IpAddr>,
     /// An error, with the reason, if other users can read the configuration file. It must hold no secrets then.
     pub secrets_allowed: &'a Result<(), String>,
@@ -36,6 +39,7 @@ impl LocalServer<'_> {
     }
 }
 
+/// Reads an `http` check. Its key `host` replaces the Host header from the URL.
 pub fn http(report: &mut Report, section: &Section<'_, Check>, server: LocalServer<'_>) -> Option<Target> {
     let host = section.get(&check::HOST, report);
     if let Some(text) = host.filter(|text| text.bytes().any(|b| !b.is_ascii_graphic() || b == b'/')) {
@@ -49,6 +53,7 @@ pub fn http(report: &mut Report, section: &Section<'_, Check>, server: LocalServ
     Some(Target::Http(target.into()))
 }
 
+/// Reads an `https` check. Its key `address` says where to connect, in place of the default from the URL.
 pub fn https(report: &mut Report, section: &Section<'_, Check>, server: LocalServer<'_>) -> Option<Target> {
     let ca_file = section.get(&check::CA_FILE, report).map(Into::into);
     let client_cert = section.get(&check::CLIENT_CERT, report).map(Into::into);
@@ -63,6 +68,7 @@ pub fn https(report: &mut Report, section: &Section<'_, Check>, server: LocalSer
         let at = section.field(&check::ADDRESS).parsed(report, at)?;
         target.addr = at.addr;
         target.is_localhost = at.is_localhost;
+        // Remember that the address was `{addr}`. Behind NAT, the driver connects to `localhost` instead.
         target.is_published = text.contains(ADDR);
     }
     report.show(&check::HTTPS, hidden(section.field(&check::HTTPS).written()));
@@ -74,7 +80,8 @@ pub fn https(report: &mut Report, section: &Section<'_, Check>, server: LocalSer
     Some(Target::Http(target.into()))
 }
 
-/// Reads the URL at `key`, and the expected answer.
+/// Reads what both kinds of check have: the URL at `key`, the headers, and the expected response. `parse` parses the
+/// URL.
 fn request(
     report: &mut Report,
     section: &Section<'_, Check>,
@@ -91,10 +98,12 @@ fn request(
     Some(HttpTarget { status, body, extras, is_published: url.contains("//{addr}"), ..plain })
 }
 
+/// The address and port that the check connects to, as the operator would write them.
 fn place(target: &HttpTarget) -> String {
     if target.is_published { format!("{ADDR}:{}", target.addr.port()) } else { target.place() }
 }
 
+/// Reads `status`, the codes that pass. An empty result means the default.
 fn status(report: &mut Report, section: &Section<'_, Check>) -> Vec<u16> {
     let Range { min: from, max: to } = check::STATUS.of.element().range();
     let mut codes = Vec::new();
@@ -115,6 +124,7 @@ fn status(report: &mut Report, section: &Section<'_, Check>) -> Vec<u16> {
     codes
 }
 
+/// Reads `body_contains` or `body_equals`.
 fn body_text(report: &mut Report, field: Field<'_, '_, Option<Text>>) -> Option<Box<str>> {
     let spot = field.spot()?;
     let (text, max) = (spot.string(report)?, field.key.of.length_max());
@@ -125,6 +135,7 @@ fn body_text(report: &mut Report, field: Field<'_, '_, Option<Text>>) -> Option<
     Some(text.into())
 }
 
+/// Reads what the body must be like. At most one of the two keys may be set.
 fn body(report: &mut Report, section: &Section<'_, Check>) -> Body {
     let contains = body_text(report, section.field(&check::BODY_CONTAINS));
     let equals = body_text(report, section.field(&check::BODY_EQUALS));

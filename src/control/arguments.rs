@@ -18,7 +18,7 @@ pub fn targets(texts: &[String]) -> Result<Vec<Target>, String> {
     texts.iter().map(|text| parse_target(text).ok_or_else(|| invalid(text))).collect()
 }
 
-/// `192.0.2.1:7946`, `[2001:db8::1]:7946`, `par1.example.net:7946`.
+/// Formats a target for a `join` request, such as `192.0.2.1:7946`, `[2001:db8::1]:7946` or `par1.example.net:7946`.
 pub fn target_text(target: &Target) -> String {
     match target {
         Target::Addr(addr) => addr.to_string(),
@@ -28,6 +28,7 @@ pub fn target_text(target: &Target) -> String {
 
 /// The inverse of [`target_text`].
 fn parse_target(text: &str) -> Option<Target> {
+    // A host name has up to 253 characters, and may end with a dot.
     const HOST_MAX: usize = 254;
     if let Ok(addr) = text.parse() {
         return Some(Target::Addr(addr));

@@ -11,23 +11,27 @@ use crate::text::shortened;
 /// The limit for a step's text, in bytes. A request has room for this much, even if each byte must be escaped.
 const TEXT_MAX: usize = 512;
 
-/// One step of a copy or a promotion.
+/// One step of a copy or a promotion. "On the primary" and "on a standby" say which server's daemon gets the step.
 ///
-/// Except for `Ask`, the daemon replies with [`super::Done`] once it has written the state file. The reply's message is empty
-/// unless that write has failed, or the step is `Export`.
+/// Except for `Ask`, the daemon replies with [`super::Done`] once it has written the state file. The reply's message is
+/// empty unless that write has failed, or the step is `Export`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyStep<'a> {
     /// Asks for this server's [`super::Role`], and changes nothing.
     Ask,
-    /// On the primary: a standby whose data has this term and serial gets a copy. The reply's message is an [`Exported`].
+    /// On the primary: `standby` is about to get a copy. `term` and `serial` are those of the data that it has so far.
+    /// The reply's message is an [`Exported`].
     Export { standby: &'a str, term: u64, serial: u64 },
-    /// On the primary: the standby has made its last copy during the freeze with this number, so the primary gives up its role.
+    /// On the primary: the standby has made its last copy, so the primary gives up its role. Freezes are numbered, and
+    /// `freeze` is the one during which that copy was made.
     Resign { freeze: u64 },
     /// On a standby: its data is about to reach this term and serial.
     Begin { term: u64, serial: u64 },
-    /// On a standby: its copy is complete. If `fault` is set, as when the data is too old, the copy counts as failed.
+    /// On a standby: its copy is complete, and the data is `age_secs` old. If `fault` gives a reason, such as that the
+    /// data is too old, the copy counts as failed.
     Done { age_secs: u64, fault: Option<&'a str> },
-    /// On a standby: its copy is complete, but the server would lack something as the primary. `lack` says what.
+    /// On a standby: its copy is complete, but the server lacks something that it would need as the primary. `lack`
+    /// says what.
     Lacks { age_secs: u64, lack: &'a str },
     /// Says where this server has saved writes that the primary lacks. `place` is `None` if there are no such writes.
     LostWrites { place: Option<&'a str> },
@@ -77,6 +81,7 @@ impl<'a> CopyStep<'a> {
 
     /// Builds the request for this step of an app. A field that the step lacks is sent as empty or 0, and a long text is cut.
     pub fn to_request(self, app: &str) -> Request {
+        // Each arm gives the step's name, and its values for the fields `text`, `term` and `number`.
         let (name, text, term, number) = match self {
             Self::Ask => (CopyStepName::Ask, None, None, None),
             Self::Export { standby, term, serial } => {
@@ -118,7 +123,8 @@ impl Exported {
         format!("{} {}", self.term, self.serial)
     }
 
-    /// Reads the message of the reply. Returns `None` if the daemon could not save the serial, because it then appends a warning.
+    /// Reads the message of the reply. If the daemon could not save the new serial, it appends a warning to the
+    /// message. The message then does not parse, and this returns `None`.
     pub fn from_message(message: &str) -> Option<Self> {
         let (term, serial) = message.split_once(' ')?;
         Some(Self { term: term.parse().ok()?, serial: serial.parse().ok()? })

@@ -35,6 +35,7 @@ pub use word::Word;
 
 /// Serialises the struct `body` with `"ok":true` before its fields.
 pub fn reply_line(body: &impl Serialize) -> String {
+    // Drop the opening brace of the JSON object, to put `"ok"` in front. A struct without fields leaves only `}`.
     match json::text_in(long_buffer(), body).strip_prefix('{') {
         Some("}") | None => "{\"ok\":true}".into(),
         Some(fields) => ["{\"ok\":true,", fields].concat(),
@@ -51,6 +52,7 @@ pub fn reply_within_limit<T: Serialize>(body: &mut T, shorten: fn(&mut T)) -> St
     reply_line(body)
 }
 
+/// The reply that refuses a request: `{"error":"…"}`.
 pub fn error_line(error: &str) -> String {
     json::text(&Refused { error: error.into() })
 }

@@ -36,6 +36,7 @@ macro_rules! requests {
 }
 
 requests! {
+    /// The state of this node and its cluster. `verbose` adds the checks and the counters.
     Status = "status" { verbose: bool },
     Members = "members",
     /// The part of the history of uptime that is not in its file yet.
@@ -46,6 +47,7 @@ requests! {
     App = "app" {
         app: String,
         to: ForceTo,
+        /// How long the override lasts.
         for_secs: Option<u64>,
         /// The operator's name, as the client reports it.
         by: Option<String>,
@@ -53,7 +55,8 @@ requests! {
     /// Starts or ends maintenance. The defaults are all apps and this node.
     Maint = "maint" {
         to: Switch,
-        /// Ends only the override with exactly this app and node.
+        /// With `off`: ends only the override with exactly this app and node. Otherwise ending the maintenance of all
+        /// apps also ends that of single apps.
         exact: bool,
         app: Option<String>,
         node: Option<String>,
@@ -61,7 +64,8 @@ requests! {
         reason: Option<String>,
         by: Option<String>,
     },
-    /// `maint on --wait`. The client repeats it until the reply is no longer [`super::NotYet`].
+    /// Asks for a turn, for `maint on --wait` or `maint run`. The client repeats it until the reply is no longer
+    /// [`super::NotYet`].
     TakeTurn = "take-turn" {
         app: Option<String>,
         for_secs: Option<u64>,
@@ -90,8 +94,9 @@ requests! {
         app: Option<String>,
         /// How long the lease lasts from now.
         secs: u64,
+        /// What the daemon does if the lease runs out.
         lapse: Lapse,
-        /// Set while the command is not about to begin, so that a primary may go on serving.
+        /// Whether a primary may go on serving for now. It becomes false when the operator's command is about to begin.
         serves: bool,
     },
     /// Ends the maintenance that `take-turn` began, unless an earlier command has failed.
@@ -106,7 +111,7 @@ requests! {
         handler: Option<String>,
         /// Only reports what would be published.
         dry_run: bool,
-        /// Ignores `max_remove` once.
+        /// Ignores `safety.max_remove`, the limit on removals from DNS, for this run.
         force: bool,
     },
     /// Runs the handler with PICORED_DRY_RUN=1.
@@ -124,7 +129,7 @@ requests! {
     },
     /// Tests UDP and TCP to one member, or to all that have not left.
     PingMembers = "ping-members" { node: Option<String> },
-    /// Tries each of the [`super::targets`] once.
+    /// Tries once to join each target. [`super::targets`] parses them.
     Join = "join" { targets: Vec<String> },
     /// Removes a member that has failed or left.
     Forget = "forget" { node: String },
@@ -134,6 +139,7 @@ requests! {
     CaughtUp = "caught-up",
     /// One step of a copy or a promotion. [`super::copy::CopyStep`] writes and reads the fields.
     Copy = "copy" { app: String, step: CopyStepName, text: Option<String>, term: Option<u64>, number: Option<u64> },
+    /// Leaves the cluster, and stops the daemon.
     Leave = "leave",
     Stop = "stop",
     /// Stops the daemon and replaces it with the program that is on disk.
@@ -200,9 +206,9 @@ names! {
         Cancel = "cancel",
         /// The command's result is unknown, so the server stays out.
         Fail = "fail",
-        /// No reboot has come, so each app returns as soon as it is up.
+        /// The command has ended, or is a reboot that has not happened. Each app returns to DNS as soon as it is up.
         Return = "return",
-        /// The work is over.
+        /// The work is over, so there is nothing left to do.
         #[default]
         Nothing = "nothing",
     }
@@ -228,6 +234,7 @@ names! {
 }
 
 names! {
+    /// Whether maintenance starts or ends.
     pub enum Switch {
         On = "on",
         Off = "off",
@@ -247,6 +254,8 @@ names! {
 /// Reads a field of a request. If it is missing or `null`, an option is `None` and a flag is false.
 fn field<T: DeserializeOwned>(line: &Value, name: &'static str) -> serde_json::Result<T> {
     match T::deserialize(&line[name]) {
+        // An option accepts `null`, so this is another type. Try `false`, which only a flag accepts. For any other type
+        // the field is required.
         Err(_) if line[name].is_null() => {
             T::deserialize(&Value::Bool(false)).map_err(|_| Error::missing_field(name))
         }
@@ -258,7 +267,7 @@ fn field<T: DeserializeOwned>(line: &Value, name: &'static str) -> serde_json::R
 pub const FOR_MAX_SECS: u64 = 366 * 24 * 3600;
 /// The default duration of maintenance.
 pub const MAINT_SECS: u64 = 24 * 3600;
-/// How long a turn outlasts the last sign of life of its `maint run`.
+/// The length of a lease: how long a turn goes on after the last `keep-turn` of its `maint run`.
 pub const LEASE_SECS: u64 = 30;
 /// The limit for an operator's name, in bytes.
 const BY_MAX: usize = 64;

@@ -1,4 +1,4 @@
-//! A state or a phase in a reply.
+//! [`Word`], the type of a reply's field that holds the name of an enum's variant, such as the state `up`.
 
 use core::marker::PhantomData;
 use core::ops::Deref;
@@ -14,7 +14,8 @@ use crate::encoding::names::Named;
 pub struct Word<T>(Cow<'static, str>, PhantomData<T>);
 
 impl<T> Word<T> {
-    /// Makes a word from any text, for a field that has no `T` to report.
+    /// Makes a word from any text. This is for a value that `T` has no variant for, such as `none` in place of an app's
+    /// state.
     pub const fn other(word: &'static str) -> Self {
         Self(Cow::Borrowed(word), PhantomData)
     }

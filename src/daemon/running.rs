@@ -15,8 +15,9 @@ use crate::rng::Seed;
 
 /// Creates the agent and runs the driver's loop.
 ///
-/// If this were inlined, its large frame would already be on the stack while the parser runs. The stack would grow
-/// deeper, and its pages are never given back.
+/// This function needs much stack space. If it were inlined, its caller would already reserve that space while the
+/// configuration is parsed, which needs much stack too. The stack would then reach a greater depth, and the kernel
+/// never takes those pages back.
 #[inline(never)]
 pub(super) fn drive(
     ConfigFile { path, parsers }: ConfigFile<'_>,
@@ -32,7 +33,8 @@ pub(super) fn drive(
 
 /// Creates the agent, and moves the apps and handlers out of `config` into it. A second copy of them would cost memory.
 fn new_agent(config: &mut Config, saved: Option<Saved>) -> Result<Agent, Failure> {
-    // For a configured address, this warning is already among the configuration's notes.
+    // Warn if a private gossip address would be published in DNS. This is only needed if the address was detected. If
+    // the file sets `advertise`, the parser has already given that warning.
     if config.advertise.is_none()
         && let Some(text) = config::private_default(&config.agent, config.agent.membership.advertise.ip())
     {
@@ -45,13 +47,15 @@ fn new_agent(config: &mut Config, saved: Option<Saved>) -> Result<Agent, Failure
     Ok(Agent::with_state(settings, seed, clock::now(), clock::unix_now(), saved))
 }
 
+/// Draws the core's randomness from the kernel. `nonce` is the 96-bit start of the counter for encrypting gossip.
 fn seed() -> Result<Seed, getrandom::Error> {
     let mut nonce = [0; 12];
     getrandom::fill(&mut nonce)?;
     Ok(Seed { rng: getrandom::u64()?, nonce })
 }
 
-/// Returns the function that compares a reloaded file with the running configuration.
+/// Returns the function that the driver calls at a reload, with the new configuration and the agent. It updates
+/// `running`, switches the log if its settings have changed, and returns the changes for the agent.
 fn reloader(mut running: Config) -> Reloader {
     Box::new(move |new, agent| {
         let log = (new.log != running.log).then(|| new.log.clone());

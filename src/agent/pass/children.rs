@@ -17,18 +17,24 @@ impl Agent {
                     self.persist_changes(now);
                     self.actions.push_back(Action::Run { id, run });
                 }
+                // Asks a peer what its runs have published. The empty request stands for its records, and not for its
+                // history.
                 delivery::Action::FetchRecords { node } => {
                     self.membership.request_records(now, &node, &[]);
-                    self.drain_membership(now); // it may have failed at once
+                    self.drain_membership(now); // the request may have failed at once
                 }
+                // A child asks the name servers whether they answer with the published sets.
                 delivery::Action::Audit { questions } => self.actions.push_back(Action::Audit { questions }),
                 delivery::Action::FetchTags { node } => self.membership.request_table(now, &node),
+                // Delivery wants fresh facts. Repeat the app's local checks that get wrong answers, and exchange the
+                // member lists with `peer`.
                 delivery::Action::Confirm { app, peer } => {
                     if let Some(own) = self.apps.iter_mut().find(|own| own.checks.config().name == app) {
                         own.checks.repeat_wrong_checks(now);
                     }
                     self.membership.request_sync(now, peer);
                 }
+                // Probes the app on its failed members again. Probes that began before `since` do not count.
                 delivery::Action::Verify { app, since } => self.rules.probes.refresh(now, &app, since),
                 delivery::Action::Signal { id, signal } => {
                     self.actions.push_back(Action::Signal { id, signal });
@@ -68,13 +74,18 @@ impl Agent {
         }
     }
 
-    /// Whether this process knows enough to replace the marks that the last one has left. That is so once it has waited
-    /// for its peers and its first check results, or earlier if the marks are urgent.
+    /// Whether this process may replace the marks that the previous picored process has left.
+    ///
+    /// Normally it waits until it has *settled*, which means that it has finished waiting for its peers and its first
+    /// check results. Three cases do not wait for that.
     fn may_write_marks(&self) -> bool {
+        // Some apps are neither up nor down yet, and all of those have failed their latest check.
         let mut starting = self.apps.iter().filter(|own| own.awaits_checks()).peekable();
         let fails_to_start = starting.peek().is_some() && starting.all(|own| own.checks.has_just_failed());
+        // A primary or standby is in a stage in which it must take no writes, for example because it has no data yet.
         let must_refuse_writes =
             self.apps.iter().any(|own| !matches!(own.role.stage, Stage::Ready | Stage::New));
+        // This server is a primary or a standby, and this process has written marks before. They must follow its role.
         let has_written_roles = self.apps.iter().any(OwnApp::has_role) && self.hand_over.has_written();
 
         self.rules.has_settled || fails_to_start || must_refuse_writes || has_written_roles

@@ -23,7 +23,8 @@ use crate::tags::Name;
 use crate::time::Instant;
 
 impl Agent {
-    /// One pass from the members' tags to the handlers' runs. If it changes a fact itself, the next pass is due at once.
+    /// Runs one pass. If its decisions change this server's own state, it sets `needs_pass` again, because those
+    /// decisions are then out of date.
     pub(super) fn run_pass(&mut self, now: Instant) {
         self.update_facts(now);
 
@@ -31,6 +32,7 @@ impl Agent {
         let evidence = Evidence { now, me: &identity.node, membership, rules };
         let inputs = Inputs { evidence, identity, delivery, overrides: &operator.overrides };
 
+        // Decide each app's desired set. `decisions` has the same order as `apps`.
         decisions.clear();
         decisions.reserve_exact(apps.len());
         decisions.extend(apps.iter_mut().map(|own| inputs.decide(own)));
@@ -42,15 +44,21 @@ impl Agent {
 
     /// Brings this server's own facts and tags up to date, and finds whether it may act.
     fn update_facts(&mut self, now: Instant) {
+        // Take in what the peers' tags say about their runs, and what this node's probes have found.
         self.with_world(now, |delivery, world| delivery.read_tags(now, world));
         self.rules.probes.handle_timeout(now);
         self.count_observations();
+        // A new server stays out of DNS until another one has reached its web port. That is its *admission*.
         self.review_admission();
+        // End the turns whose work is over, and find out whether this server has an old copy of a site.
         self.end_turns(now);
         self.review_copies(now);
+        // Decide whether this server announces each app as up. `situation` is the last known situation of the whole
+        // site.
         for own in &mut self.apps {
             own.review(now, own.standing.situation);
         }
+        // A *role* is this server's part in an app with data: primary or standby.
         self.review_roles(now);
         self.rules.primary = self.agreed_primary();
 
@@ -58,13 +66,16 @@ impl Agent {
         // start the event handlers.
         self.update_tags(now);
         self.warn_of_similar_names(now);
+        // Decide whether this node may act.
         self.apply_node_rules(now);
         self.needs_pass = false;
+        // Note which servers the observers report as unreachable.
         self.read_reports();
     }
 
-    /// The primary of the first published app that has one. It is `None` while a member runs another version, because
-    /// that version may not know about primaries.
+    /// The primary of the first app that has both a handler to publish it and a primary. The rules need it to judge a
+    /// suspect. It is `None` while a member runs another version of picored, because that version may not know about
+    /// primaries.
     fn agreed_primary(&self) -> Option<Rc<str>> {
         let primary = self.decisions.iter().filter(|app| app.has_jobs).find_map(|app| app.primary.clone())?;
         let mut versions = self.membership.members().filter_map(|member| member.tags().get(Name::Version));
@@ -76,23 +87,31 @@ impl Agent {
         for event in events {
             self.emit(event);
         }
+        // Raise or end the alarms: about this server's reachability, the certificates of the sites' names, the
+        // hand-over, the primary and its standbys, differing configuration files, and certificate renewals.
         self.report_reachability(now);
         self.report_names(now);
         self.report_hand_over(now);
         self.report_roles(now);
         self.report_setup(now);
         self.report_renewals(now);
+
+        // Note since when each server has been out.
         self.note_servers_out(now);
+        // A *reservation* keeps this server's place in DNS during its turn. It ends once the server is back.
         self.release_reservations();
         self.keep_published_members();
 
+        // Ask for probes of this server's own addresses that seem lost, of the suspects, and of the observed servers.
         let mut probes = self.review_own_addresses();
         probes.append(&mut self.watch_suspects(now));
         probes.append(&mut self.observe(now));
         self.update_probes(now, probes);
+
         self.record_history(now);
         self.drain_checks();
 
+        // Start the handlers and other children that are due, and announce the new runs in the tags.
         self.with_world(now, |delivery, world| delivery.update(now, world));
         self.drain_delivery(now);
         self.drain_hand_over(now);
@@ -107,7 +126,7 @@ impl Agent {
             .set_kept(sets.iter().flat_map(|set| set.iter()).map(|address| address.node.clone()).collect());
     }
 
-    /// Calls a method of delivery that needs the members and the decisions of this pass.
+    /// Calls `step` with delivery and its *world*: the members and the latest decisions, as delivery sees them.
     fn with_world(&mut self, now: Instant, step: impl FnOnce(&mut delivery::Delivery, &delivery::World<'_>)) {
         let members: Vec<&Member> = self.membership.members().collect();
         let unix_now = self.wall.unix_secs(now);
@@ -139,6 +158,8 @@ fn report_decisions(
 
     for (own, app) in apps.iter_mut().zip(decisions) {
         events.extend(copies::report(now, me, own, delivery));
+        // `own.logged` remembers what was logged about the app, and returns events only for changes: of single servers,
+        // of the desired set, and of the whole site.
         events.extend(own.logged.of_servers(now, me, membership, app));
         // While this node may not act, its desired set has no effect.
         if rules.may_act.is_ok() {

@@ -25,14 +25,18 @@ const IDLE_PAUSE_MAX: Duration = Duration::from_secs(2);
 impl Agent {
     /// Runs before each input, and detects a stalled event loop.
     pub(crate) fn before_input(&mut self, now: Instant) {
+        // `late` is the time by which the driver has overrun the last deadline. Short delays give `None`.
         if let Some(late) = self.lateness.note(now, self.lateness.deadline.get()) {
+            // After a stall, this node's view of the others may be out of date, which the safety rules must know.
             self.rules.was_late(now);
+            // After a long stall, the whole server counts as having been away, and the history of uptime has a gap.
             if late > SILENCE_LONG {
                 self.note_absence(now);
                 self.interrupt_history(now - late);
             }
             self.needs_pass = true;
             let late = text::duration(late);
+            // Count this as one occurrence. The throttle keeps repeated stalls from flooding the log.
             let event = self.log_throttle.hit(now, Kind::Late, 1, || {
                 format!(
                     "picored stalled for {late} (suspended or overloaded); answers missed in that time do \
@@ -53,9 +57,11 @@ impl Agent {
     /// between passes, so that in a large setup one pass handles many inputs.
     pub(crate) fn after_frequent_input(&mut self, now: Instant) {
         self.drain_membership(now);
+        // Continue any `picored ping` command, and notice if this machine has lost its gossip address.
         self.advance_pings(now);
         self.review_gossip_address();
-        // A node that has lost the right to act waits for a peer's ping. The start or end of that wait needs a pass.
+        // A node that has lost the right to act waits for a ping from a peer. `rules` has the state of that wait as of
+        // the last pass, and `membership` the current one. If they differ, a pass is needed.
         self.needs_pass |= self.rules.awaits_ping != self.membership.awaits_ping();
         if self.needs_pass && now >= self.paused_until {
             self.run_pass(now);
@@ -64,6 +70,7 @@ impl Agent {
         }
         self.drain_probes();
         self.persist_when_due(now);
+        // A *round* fetches a peer's history of uptime.
         self.begin_round_when_due(now);
         self.advance_shutdown(now);
     }
@@ -75,16 +82,18 @@ impl Agent {
         }
 
         let members = self.membership.members().len();
+        // In a large cluster, a node without urgent duties pauses for 10 ms per member above `SMALL_MAX`.
         if members > SMALL_MAX && !self.has_urgent_duties() {
             return Duration::from_millis(10 * (members - SMALL_MAX) as u64).min(IDLE_PAUSE_MAX);
         }
 
-        // Each app costs one unit per member, and about eight units by itself.
+        // Estimate the work of a pass: each app costs one unit per member, and about eight units by itself. The pause
+        // is 150 µs per unit above `SMALL_MAX`.
         let cost = self.apps.len() * (members + 8);
         Duration::from_micros(150 * cost.saturating_sub(SMALL_MAX) as u64).min(PAUSE_MAX)
     }
 
-    /// Whether this node watches a suspect or is the runner of a job.
+    /// Whether this node pings a suspect for the deadtime rule, or is the runner of a job.
     fn has_urgent_duties(&self) -> bool {
         self.membership.watches().next().is_some() || self.delivery.jobs().any(|(_, job)| job.runs_here())
     }

@@ -25,8 +25,8 @@ impl fmt::Display for Exit {
     }
 }
 
-/// The exit code of `__exec` when it lacks the resources to start a check's program. The program could use the same
-/// code, so the output must also begin with `picored: `.
+/// The exit code of the trampoline (`picored __exec`) when it lacks the resources to start a check's program. The
+/// check's program could exit with the same code, so the code only counts if the output also begins with `picored: `.
 pub const EXIT_NO_RESOURCES: u8 = 117;
 
 /// Returns the outcome of an exec check that ended in time. `output` is the start of its output. Nagios
@@ -42,6 +42,7 @@ pub fn exec_outcome(target: &ExecTarget, exit: &Exit, output: &[u8]) -> Outcome 
     match exit {
         Exit::Code(0) if printed.is_empty() => Outcome::Pass("exit 0".into()),
         Exit::Code(0) => Outcome::Pass(printed.into()),
+        // Exit 1 is a Nagios plugin's warning, which passes if the check sets `warn_ok`.
         Exit::Code(1) if target.warn_ok => Outcome::Pass(with_output("exit 1".into())),
         Exit::Code(code) if *code == i32::from(EXIT_NO_RESOURCES) && printed.starts_with("picored: ") => {
             Outcome::NoResources(printed.into())

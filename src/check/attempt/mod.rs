@@ -1,5 +1,6 @@
-//! One attempt of a check or a probe. The core asks the driver to try a [`Target`], and gets an [`Outcome`] back. `exec`
-//! finds the outcome of a check that runs a program.
+//! One attempt of a local check, or of a *probe*, which tests another server. The core asks the driver to try a
+//! [`Target`], and gets an [`Outcome`] back. For a check that runs a program, [`exec_outcome`] derives the outcome from
+//! the program's exit status and output.
 
 mod exec;
 mod outcome;

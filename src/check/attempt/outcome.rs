@@ -52,7 +52,7 @@ impl Outcome {
         }
     }
 
-    /// Turns a mismatch into a pass.
+    /// Turns a mismatch into a pass with the remark `lacks_text`. Other outcomes are returned unchanged.
     pub fn ignoring_text(self) -> Self {
         match self {
             Self::Mismatch(text, remarks) => Self::PassWith(text, Remarks { lacks_text: true, ..remarks }),
@@ -80,6 +80,7 @@ impl Outcome {
         }
     }
 
+    /// Whether the attempt was really made, and not prevented by a problem on this machine.
     pub fn was_tried(&self) -> bool {
         !matches!(self, Self::NotTried(_) | Self::NoResources(_))
     }
@@ -90,12 +91,14 @@ impl Outcome {
 pub struct Remarks {
     /// The status was 429, so the page itself was not seen.
     pub is_rate_limited: bool,
+    /// The expiry of the server's certificate. Only an HTTPS attempt has one.
     pub certificate: Option<Expiry>,
     /// A hash of the server's certificate, which shows when that is renewed.
     pub certificate_hash: u32,
     /// The answer came after a redirect from the name to its `www`, or back.
     pub was_redirected: bool,
-    /// The body lacked the expected text. That counts as a pass while no server has the text.
+    /// The body lacked the text that the check expects, but the attempt was allowed to pass. That is allowed while no
+    /// server of the site has the text.
     pub lacks_text: bool,
 }
 
@@ -109,10 +112,15 @@ pub struct Expiry {
 }
 
 impl Expiry {
-    /// The expiry counts as near in the last tenth of the certificate's lifetime, and at most 14 days ahead. ACME
-    /// clients renew when a third of the lifetime is left, and people when a month is.
+    /// Describes a certificate that is valid from `not_before` until `at`. All three times are seconds since 1970.
+    ///
+    /// The expiry is near if less than a tenth of the certificate's lifetime is left, and also less than 14 days. A
+    /// renewal is overdue by then: ACME clients renew when a third of the lifetime is left, and people about a month
+    /// ahead.
     pub fn new(not_before: u64, at: u64, now: u64) -> Self {
-        Self { at, is_near: at.saturating_sub(now) < (at.saturating_sub(not_before) / 10).min(14 * 86_400) }
+        let lifetime = at.saturating_sub(not_before);
+        let time_left = at.saturating_sub(now);
+        Self { at, is_near: time_left < (lifetime / 10).min(14 * 86_400) }
     }
 }
 
@@ -122,10 +130,12 @@ pub fn clean(printed: &[u8]) -> String {
     let text = String::from_utf8_lossy(head);
     let blank = |c: char| c.is_control() || c.is_whitespace();
     let mut line = text.split(blank).filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
-    // Cutting can split a character, and replacing invalid bytes can lengthen the text.
+    // If more than white space was cut off, end with an ellipsis. The cut may have split a character, whose remains
+    // have become U+FFFD and are dropped.
     if printed.get(REASON_MAX..).is_some_and(|rest| !rest.trim_ascii().is_empty()) {
         line.truncate(line.trim_end_matches('\u{FFFD}').len());
         line.push_str(ELLIPSIS);
     }
+    // Replacing invalid bytes with U+FFFD can have made the line longer than the limit.
     shortened(&line, REASON_MAX).into()
 }

@@ -40,6 +40,7 @@ impl Target {
         }
     }
 
+    /// Whether the connection begins with the header line of HAProxy's PROXY protocol.
     pub fn has_proxy_line(&self) -> bool {
         matches!(self, Self::Http(http) if http.extras.proxy_protocol)
     }
@@ -70,14 +71,15 @@ impl fmt::Display for Target {
     }
 }
 
-/// An HTTP/1.1 GET request.
+/// An HTTP/1.1 request, over TLS if `tls` is set, and the response that it expects.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HttpTarget {
+    /// The address to connect to.
     pub addr: SocketAddr,
     /// `addr` was written as `localhost`. See [`Target::fallback`].
     pub is_localhost: bool,
-    /// `addr` was written as `{addr}`, which stands for the address that this server publishes in DNS. Behind NAT, the
-    /// driver uses `localhost` instead.
+    /// `addr` was written as `{addr}`, which stands for the address that this server publishes in DNS. Behind NAT the
+    /// machine does not have that address itself, so the driver connects to `localhost` instead.
     pub is_published: bool,
     /// A redirect has led to this request, so no further one is followed.
     pub is_redirected: bool,
@@ -148,8 +150,8 @@ pub struct Tls {
     pub any_certificate: bool,
     /// `user:password` in base64, for basic authentication.
     pub credentials: Option<Box<str>>,
-    /// Whether this request probes another server. Its outcome is then compared with those of other servers, so the
-    /// text must not say where a redirect leads.
+    /// Whether this request tests another server, and not the local one. The text of its outcome is then compared with
+    /// the texts that other servers give, so it leaves out where a redirect leads.
     pub is_probe: bool,
     /// Whether to stop after the TLS handshake. Only a TLS error is a failure then, and a server that does not answer
     /// counts as not tried.
@@ -178,6 +180,7 @@ pub enum Body {
 /// A program; exit 0 passes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ExecTarget {
+    /// The program's path, followed by its arguments.
     pub argv: Vec<Box<str>>,
     /// Exit 1 (a Nagios plugin's "warning") passes too.
     pub warn_ok: bool,

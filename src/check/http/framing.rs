@@ -4,6 +4,7 @@
 /// How the body is delimited (RFC 9112, section 6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Framing {
+    /// The body ends when the server closes the connection.
     UntilClose,
     /// The number of bytes that remain.
     Length(u64),
@@ -15,7 +16,7 @@ pub enum Framing {
 pub enum Chunk {
     /// The hexadecimal size that begins a chunk, as far as it has been read.
     Size { value: u64, digits: u8 },
-    /// The rest of the size line, which is ignored.
+    /// The rest of the size line, which is ignored. `value` is the chunk's size.
     Extension { value: u64 },
     /// The chunk's data, of which `left` bytes are still to come.
     Data { left: u64 },
@@ -58,6 +59,7 @@ impl Framing {
                     return Ok(BodyPiece { body: &[], rest: &[], ended: false });
                 };
                 let next = chunk.after(byte)?;
+                // After the last chunk, no bytes remain.
                 *self = next.map_or(Self::Length(0), Self::Chunked);
                 Ok(BodyPiece { body: &[], rest, ended: next.is_none() })
             }
@@ -66,12 +68,14 @@ impl Framing {
 }
 
 impl Chunk {
+    /// The position at the beginning of a chunk.
     pub const START: Self = Self::Size { value: 0, digits: 0 };
     /// Limits a chunk to 2^60 bytes, so that sums cannot overflow.
     const DIGITS_MAX: u8 = 15;
 
     /// Returns the state after one more byte outside a chunk's data, or `None` after the size line of the last chunk.
     fn after(self, byte: u8) -> Result<Option<Self>, BadChunk> {
+        // After the size line comes the data. A size of 0 marks the last chunk, and gives `None`.
         let line_ended = |left| (left > 0).then_some(Self::Data { left });
         match (self, byte) {
             (Self::Size { value, digits }, _) if byte.is_ascii_hexdigit() && digits < Self::DIGITS_MAX => {

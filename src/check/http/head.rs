@@ -8,9 +8,13 @@ pub const HEADERS_MAX: usize = 100;
 
 /// The part of a response head that counts here.
 pub(super) struct Head {
+    /// The head's size in bytes, including the empty line that ends it.
     pub(super) len: usize,
+    /// The status code.
     pub(super) code: u16,
+    /// How the body is delimited, or why the headers do not tell.
     pub(super) framing: Result<Framing, &'static str>,
+    /// Where a redirect leads. It is only set for a 3xx status.
     pub(super) location: Option<Box<str>>,
 }
 
@@ -30,8 +34,8 @@ pub(super) fn parse_head(bytes: &[u8]) -> Result<Option<Head>, &'static str> {
     }
 }
 
-/// Whether another response follows one with this status. 101 is final (RFC 9110, 15.2.2), because nothing in HTTP
-/// follows it.
+/// Whether a response with this status is followed by another one. That holds for all 1xx codes except 101, after which
+/// the connection switches to another protocol (RFC 9110, 15.2.2).
 pub fn is_interim(code: u16) -> bool {
     (100..=199).contains(&code) && code != 101
 }
@@ -57,14 +61,17 @@ pub fn framing(code: u16, headers: &[httparse::Header<'_>]) -> Result<Framing, &
     let values = |name: &'static str| {
         headers.iter().filter(move |header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value)
     };
+    // These responses never have a body.
     if matches!(code, 101 | 204 | 304) {
         return Ok(Framing::Length(0));
     }
+    // Transfer-Encoding overrides Content-Length. Only the last coding of the last such header matters.
     if let Some(codings) = values("transfer-encoding").next_back() {
         let coding = codings.rsplit(|&b| b == b',').next().unwrap_or(codings);
         let is_chunked = coding.trim_ascii().eq_ignore_ascii_case(b"chunked");
         return Ok(if is_chunked { Framing::Chunked(Chunk::START) } else { Framing::UntilClose });
     }
+    // Content-Length may be repeated, but all its values must agree.
     let mut length = None;
     for value in values("content-length").flat_map(|value| value.split(|&b| b == b',')) {
         let value = decimal(value.trim_ascii()).ok_or("bad content-length")?;

@@ -9,19 +9,20 @@ use crate::limits::HTTP_BODY_MAX;
 /// count.
 pub struct Matcher {
     wanted: Expectation,
+    /// How many bytes of the body have been consumed.
     seen: usize,
 }
 
+/// What the body must be like, with the progress of the comparison.
 enum Expectation {
     /// Any body passes once it has ended.
     End,
+    /// The body must contain a text.
     Contains(Search),
+    /// Any body passes. It is hashed, because it tells which release of the site the server has.
     Version(Digest),
     /// An exact match. `matched` counts the bytes that have matched so far.
-    Equals {
-        text: Box<str>,
-        matched: usize,
-    },
+    Equals { text: Box<str>, matched: usize },
 }
 
 impl Matcher {
@@ -35,7 +36,7 @@ impl Matcher {
         Self { wanted, seen: 0 }
     }
 
-    /// Consumes more of the body. Returns the result once it is known.
+    /// Consumes more of the body. Returns `None` while the result is open, and then `Ok` or the reason for the failure.
     pub fn look(&mut self, data: &[u8]) -> Option<Result<(), String>> {
         let room = HTTP_BODY_MAX.saturating_sub(self.seen);
         let data = data.get(..room).unwrap_or(data);
@@ -62,6 +63,7 @@ impl Matcher {
         }
     }
 
+    /// The hash of the body so far, if the check asks for one.
     pub fn digest(&self) -> Option<&Digest> {
         if let Expectation::Version(digest) = &self.wanted { Some(digest) } else { None }
     }
@@ -96,13 +98,16 @@ fn quoted(text: &str) -> String {
     }
 }
 
+/// The most characters of the expected text that an error message quotes.
 const QUOTED_MAX: usize = 40;
 
 /// Finds a text in pieces of a body without keeping them (Knuth, Morris, Pratt 1977).
 struct Search {
+    /// The text to find.
     needle: Box<str>,
     /// For each prefix of the needle, the length of its longest proper prefix that is also a suffix.
     fallback: Box<[u32]>,
+    /// How many bytes at the start of the needle match the end of the input so far.
     matched: usize,
 }
 
@@ -110,6 +115,7 @@ impl Search {
     fn new(needle: &str) -> Self {
         let bytes = needle.as_bytes();
         let mut search = Self { needle: needle.into(), fallback: vec![0; bytes.len()].into(), matched: 0 };
+        // Build `fallback` by searching the needle in itself, from its second byte on.
         for (i, &byte) in bytes.iter().enumerate().skip(1) {
             search.step(byte);
             // The size limit of the configuration keeps this within `u32`.

@@ -1,9 +1,10 @@
 //! One HTTP/1.1 request and its response, without I/O.
 //!
-//! The verdict is known after the head if the body does not matter, and otherwise at the first match or difference. The
-//! rest of the answer is still read, so that the server can finish writing it, but only for [`rest_limit`]. Bodies are
-//! not stored. Redirects are left to the caller.
-
+//! The *verdict* here is whether the response passes the check. If the check ignores the body, the verdict is known
+//! after the head. Otherwise it is known as soon as the body has matched or differed. The rest of the response is still
+//! read, so that the server can finish writing it, but no longer than [`rest_limit`] allows. Bodies are not stored.
+//! Redirects are left to the caller.
+//!
 //! `request` writes the request. `head` and `framing` parse the response, and `verdict` judges it with the `matcher`.
 
 mod framing;
@@ -29,6 +30,7 @@ pub struct Exchange {
     request: Vec<u8>,
     /// The status codes that pass. Empty means 200 to 299, and 429.
     status: Vec<u16>,
+    /// The body that the check expects.
     wanted: Body,
     location: Option<Box<str>>,
     phase: ResponsePhase,
@@ -59,7 +61,8 @@ impl Exchange {
         &self.request
     }
 
-    /// The outcome so far, while the rest of the body is still arriving. It counts if [`rest_limit`] is reached.
+    /// The outcome, if it is already known while the rest of the body is still arriving. The caller uses it if the
+    /// response does not end within [`rest_limit`].
     pub fn verdict(&self) -> Option<&Outcome> {
         match &self.phase {
             ResponsePhase::Body { verdict: BodyVerdict::Known(outcome), .. } => Some(outcome),
@@ -101,8 +104,11 @@ impl Exchange {
         outcome
     }
 
-    /// The server reset the connection. Before any answer and after the verdict, that counts as an ordinary close,
-    /// because only timing decides between the two. Otherwise this returns `None`, and the reset is the failure.
+    /// Handles a reset of the connection by the server.
+    ///
+    /// A server that hangs up may cause either a close or a reset, depending on timing. So a reset is treated like a
+    /// close if nothing has arrived yet, or if the verdict is already known. In any other case this returns `None`, and
+    /// the caller reports the reset as the failure.
     pub fn handle_reset(&mut self) -> Option<Outcome> {
         let is_unanswered =
             matches!(&self.phase, ResponsePhase::Head { buffered, interim_len: 0 } if buffered.is_empty());
@@ -130,7 +136,8 @@ impl Exchange {
                     let body = buffered.split_off(head.len);
                     self.location = head.location;
                     self.phase = self.after_head(head.code, head.framing);
-                    // Try the empty body first, because it may already decide the outcome.
+                    // Feed no bytes first, because a response without a body is already complete. Then feed the bytes
+                    // that were buffered behind the head, and last those that did not fit into the buffer.
                     return self.feed(&[]).or_else(|| self.feed(&body)).or_else(|| self.feed(data));
                 }
             }
@@ -138,6 +145,7 @@ impl Exchange {
         self.feed(data)
     }
 
+    /// The phase that follows the final head.
     fn after_head(&self, code: u16, framing: Result<Framing, &'static str>) -> ResponsePhase {
         let verdict = BodyVerdict::after_head(code, &self.status, &self.wanted, framing.err());
         ResponsePhase::Body { code, framing: framing.unwrap_or(Framing::UntilClose), verdict }

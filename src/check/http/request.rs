@@ -5,8 +5,9 @@ use core::net::SocketAddr;
 
 use crate::check::attempt::HttpTarget;
 
+/// Returns the whole request. It has no body, and asks the server to close the connection afterwards.
 pub(super) fn request(target: &HttpTarget) -> Vec<u8> {
-    let mut out = Vec::with_capacity(160);
+    let mut out = Vec::with_capacity(160); // bytes, enough for a typical request
     out.extend_from_slice(if target.extras.is_post { b"POST " } else { b"GET " });
     push_path(&mut out, &target.path);
     out.extend_from_slice(b" HTTP/1.1\r\nHost: ");

@@ -6,6 +6,7 @@ use super::framing::Framing;
 use super::matcher::Matcher;
 use crate::check::attempt::{Body, Outcome, Remarks};
 
+/// Whether the outcome of a response is known yet, while its body is arriving.
 pub(super) enum BodyVerdict {
     /// The outcome depends on more of the body.
     Open(Matcher),
@@ -22,7 +23,8 @@ impl BodyVerdict {
         wanted: &Body,
         framing_error: Option<&str>,
     ) -> Self {
-        // A per-client rate limit can refuse the checks while visitors still get their pages.
+        // Status 429 passes by default, because a per-client rate limit can refuse the checks while visitors still get
+        // their pages.
         if code == 429 && accepted.is_empty() {
             return Self::Known(Outcome::PassWith(
                 "http 429: the site answers, but its rate limit counts the checks".into(),
@@ -51,7 +53,8 @@ impl BodyVerdict {
         }
     }
 
-    /// The outcome of a body that is cut off or malformed. An earlier failure stays the reason.
+    /// The outcome of a body that is cut off or malformed, as `detail` describes. If the response has already failed
+    /// for another reason, that outcome is kept.
     pub(super) fn broken(&self, code: u16, detail: &str) -> Outcome {
         match self {
             Self::Known(outcome) if !outcome.passed() => outcome.clone(),
@@ -86,7 +89,8 @@ pub(super) fn read_body(
     }
 }
 
-/// The outcome for the matcher's result. If it has computed a digest, that is the text.
+/// The outcome for the matcher's result. If the matcher has hashed the body to find the site's release, the outcome is
+/// a pass with that hash as its text.
 fn matched(code: u16, matcher: &Matcher, result: Result<(), String>) -> Outcome {
     match matcher.digest() {
         Some(digest) => Outcome::Pass(digest.text().into()),

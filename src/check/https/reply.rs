@@ -10,6 +10,7 @@
 use super::PROGRAM;
 use crate::check::attempt::{Exit, Expiry, Outcome, Remarks, clean};
 
+/// A variant of [`Outcome`], used as a function that builds the outcome from its text.
 type MakeOutcome = fn(Box<str>) -> Outcome;
 /// The words that a reply can begin with, each with its kind of outcome.
 pub(super) const WORDS: [(&str, MakeOutcome); 6] = [
@@ -21,7 +22,8 @@ pub(super) const WORDS: [(&str, MakeOutcome); 6] = [
     ("untried", Outcome::NoResources),
 ];
 
-/// A line that turns `fail` into [`Outcome::Closed`]. An older daemon would take a new first word for a crash.
+/// An extra line that turns `fail` into [`Outcome::Closed`]. That outcome has no first word of its own, because an
+/// older daemon would take a reply with an unknown first word for a crash of the child.
 const CLOSED: &str = "closed 1";
 /// A line that turns `wrong` into [`Outcome::Mismatch`]. An older daemon ignores it.
 const MISMATCH: &str = "mismatch 1";
@@ -29,7 +31,8 @@ const MISMATCH: &str = "mismatch 1";
 /// Encodes the child's reply. `trusted` is the hash of a chain that was verified for the first time.
 pub fn reply(outcome: &Outcome, trusted: Option<&str>) -> String {
     let text = outcome.text();
-    // For the other kinds, find the word whose constructor builds this very outcome. A kind without a word is a failure.
+    // `PassWith` and `Mismatch` share the word of a simpler outcome. For any other outcome, search `WORDS` for the
+    // variant that builds an equal outcome from the same text. A variant that is not listed there is sent as `fail`.
     let word = match outcome {
         Outcome::PassWith(..) => "pass",
         Outcome::Mismatch(..) => "wrong",
@@ -69,6 +72,7 @@ pub fn outcome(exit: &Exit, output: &[u8]) -> Outcome {
 
     let printed = clean(output);
     Outcome::NoResources(match printed.strip_prefix("picored: ") {
+        // This prefix marks the trampoline's message about why it could not start the program.
         Some(of_trampoline) => of_trampoline.into(),
         None => clean(format!("{PROGRAM} gave no result ({exit}) {printed}").as_bytes()).into(),
     })
@@ -90,6 +94,7 @@ fn parse_reply(output: &[u8]) -> Option<Outcome> {
     })
 }
 
+/// Collects the remarks from the lines of a reply. Unknown lines are ignored.
 fn remarks(output: &[u8]) -> Remarks {
     let mut remarks = Remarks::default();
     for (word, value) in String::from_utf8_lossy(output).lines().filter_map(|line| line.split_once(' ')) {

@@ -7,7 +7,8 @@ use core::time::Duration;
 use super::Trusted;
 use crate::check::attempt::{Body, HttpTarget, Tls};
 
-/// Encodes a request for the child's standard input.
+/// Encodes a request for the child's standard input. `trusted` has the certificate chains that need no new
+/// verification.
 pub fn request(target: &HttpTarget, tls: &Tls, timeout: Duration, trusted: &Trusted) -> Vec<u8> {
     let mut text = RequestText::default();
     text.add("addr", &target.addr.to_string());
@@ -49,7 +50,8 @@ struct RequestText(String);
 
 impl RequestText {
     fn add(&mut self, name: &str, value: &str) {
-        // Only the text for a body can contain a NUL.
+        // A NUL ends an entry, so a NUL within a value is escaped, and so is the escape character `%`. In practice only
+        // the text that is expected in a body can contain a NUL.
         let escaped = value.replace('%', "%25").replace('\0', "%00");
         self.0.push_str(&format!("{name}={escaped}\0"));
     }
@@ -60,7 +62,7 @@ impl RequestText {
         }
     }
 
-    /// Adds a flag that is set as an entry with an empty value.
+    /// Adds an entry with an empty value if `is_set` is true. A flag that is not set is left out.
     fn add_flag(&mut self, name: &str, is_set: bool) {
         if is_set {
             self.add(name, "");
@@ -70,6 +72,7 @@ impl RequestText {
 
 /// Decodes what [`request`] has written. Returns `None` if the request is incomplete or has an unknown name.
 pub fn parse_request(text: &str) -> Option<(HttpTarget, Duration, Trusted)> {
+    // Start with an empty request, which the entries fill in.
     let (mut target, mut tls) = (HttpTarget::new(([0, 0, 0, 0], 0).into(), "", ""), Tls::default());
     let (mut timeout, mut trusted) = (None, Trusted::default());
     for entry in text.strip_suffix('\0')?.split('\0') {

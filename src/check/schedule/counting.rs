@@ -21,7 +21,7 @@ struct EndedRun {
     took: Duration,
     /// The answer was right, but came after the timeout.
     is_late: bool,
-    /// The run has used up its `timeout`.
+    /// The run has lasted for its whole `timeout`, or nearly so, whether or not an answer came in the end.
     is_timeout: bool,
     /// The previous run passed.
     follows_pass: bool,
@@ -35,7 +35,7 @@ impl Schedule {
         let run = EndedRun {
             took,
             is_late: outcome.passed() && took > self.config.timeout,
-            // `picored-https` gives up early, by at most a tenth of the timeout.
+            // Nine tenths are enough, because the child that makes HTTPS requests gives up slightly before the timeout.
             is_timeout: took >= self.config.timeout * 9 / 10,
             follows_pass: self.streak.passes > 0,
             was_down: self.streak.state == AppState::Down,
@@ -47,6 +47,7 @@ impl Schedule {
             outcome = Outcome::Fail(format!("slower than {}", duration::exact(self.config.timeout)).into());
         }
 
+        // Any retry of an error response is over. `patience` decides from this result how long the next run may wait.
         self.is_confirming = false;
         self.patience.handle_result(&outcome, run.is_timeout, self.halfway_to(now));
         self.streak.add(now, &outcome, &self.config, failures_count);
@@ -57,7 +58,10 @@ impl Schedule {
         }
 
         let visit = self.update_score(now, &outcome, &run, failures_count);
+        // The run stands for the time since the previous one, but for at most `silence_max` (60 s by default).
         self.loss.add(now - took, visit, silence_max(&self.config));
+        // The time that this run has spent waiting counts as failed too, up to `PATIENCE_MAX`, the longest wait of a
+        // run.
         if visit == Visit::Failed {
             self.loss.extend_failure(now, PATIENCE_MAX);
         }
@@ -67,11 +71,13 @@ impl Schedule {
     /// Notes what a right answer shows, even a late one.
     fn note_right_answer(&mut self, outcome: &Outcome, took: Duration) {
         self.latency.add(took, self.config.timeout);
+        // Status 429 passes without showing the page, so it says nothing about the expected text.
         if !outcome.remarks().is_rate_limited {
             self.lacks_text = outcome.remarks().lacks_text;
         }
     }
 
+    /// Notes how the run has failed, and since when the check has been failing.
     fn note_failure(&mut self, now: Instant, outcome: &Outcome) {
         self.has_failed_by_answer = outcome.is_wrong_answer();
         if self.failing_since.is_none() {
@@ -89,7 +95,8 @@ impl Schedule {
         failures_count: bool,
     ) -> Visit {
         self.score.handle_run_end();
-        // A run that could not be started is excused for a while. After that it counts like a closed port.
+        // If this machine lacks the resources to start the check, that is excused for ten minutes, during which
+        // `is_untried` is true. Any other run that could not be made counts like a closed port.
         let is_unexcused = !outcome.was_tried() && !self.is_untried();
 
         if outcome.passed() {
@@ -100,9 +107,11 @@ impl Schedule {
             self.score_failure(now, outcome, run);
             return self.visit_during_failure(run);
         }
+        // Only a failure at an open port counts as lost time, and only once the app's start is over.
         Visit::Served
     }
 
+    /// Adds a failed run to the score, unless the app is in maintenance.
     fn score_failure(&mut self, now: Instant, outcome: &Outcome, run: &EndedRun) {
         if self.is_in_maintenance {
             return;
@@ -124,15 +133,18 @@ impl Schedule {
         if run.is_late && run.took <= 2 * self.config.timeout {
             return Visit::ServedLate;
         }
+        // The run was aborted at `timeout`, and was not one of those that may wait longer for a late answer.
         let was_given_up = run.is_timeout && run.took <= self.config.timeout;
         if !was_given_up || run.was_down {
             return Visit::Failed;
         }
-        // The run did not wait as long as a visitor would. A busy app has probably answered a moment later.
+        // The run did not wait as long as a visitor would. If the last pass was unusually slow (`was_busy`), the app
+        // has probably answered a moment later. Otherwise the next run decides (`CutShort`).
         if self.was_busy() { Visit::ServedLate } else { Visit::CutShort }
     }
 
-    /// The best guess at when a change began that this result is the first to show.
+    /// The time halfway between the previous result and `now`. If the two results differ, that is the best guess at
+    /// when the app changed.
     fn halfway_to(&self, now: Instant) -> Instant {
         self.last.as_ref().map_or(now, |(before, _)| now - now.since(*before) / 2)
     }

@@ -28,10 +28,13 @@ impl Schedule {
         let mut run_at = self.next_run(started, now);
 
         let needs_results_soon = self.is_hurried || self.streak.is_changing() || self.is_in_doubt(now);
-        // An app that is only slow keeps the full interval to recover.
+        // The short interval only follows a prompt run. A slow app keeps the full interval, so that it has time to
+        // recover.
         if is_prompt && needs_results_soon {
             run_at = run_at.min(started + self.short_interval(now)).max(now);
         }
+        // This machine lacks the resources to start the check. Try again soon, and also at the moment when that has
+        // lasted for `UNTRIED_MAX` and takes the check down.
         if let Some(since) = self.streak.untried_since {
             run_at = run_at.min(now + UNTRIED_INTERVAL_MAX).min(since + UNTRIED_MAX);
         }
@@ -40,28 +43,35 @@ impl Schedule {
 
     /// Returns the time of the next run, normally one interval after the last start.
     ///
-    /// A check that has never been up runs sooner. Otherwise a daily check would delay the node for days.
+    /// A check that has never been up uses the shorter `startup_interval`. Otherwise a check with an interval of a day
+    /// would take days to come up.
     pub(super) fn next_run(&mut self, started: Instant, now: Instant) -> Instant {
         if let Some(interval) = self.streak.startup_interval
             && interval < self.config.interval
         {
             return (started + interval).max(now);
         }
+        // `spread` is a random time that shortens only the first interval, so that checks drift apart.
         let spread = core::mem::take(&mut self.spread);
         (started + self.config.interval.saturating_sub(spread)).max(now)
     }
 
-    /// Whether the app may be failing a share of its requests. It must have failed recently, and either have passed just
-    /// now or be under strain. A plain outage is neither, so it keeps the usual interval.
+    /// Whether the app may be failing only a share of its requests. That takes a recent failure, together with a sign
+    /// of life: the last run has passed, or the app is under strain. A plain outage has no sign of life, and keeps the
+    /// usual interval.
     fn is_in_doubt(&self, now: Instant) -> bool {
-        let is_mixed = self.streak.passes > 0
-            || (self.score.still_answers(now) && self.score.level() > TroubleLevel::Steady);
-        is_mixed && self.score.is_in_doubt()
+        let has_just_passed = self.streak.passes > 0;
+        let is_strained = self.score.still_answers(now) && self.score.level() > TroubleLevel::Steady;
+        let has_failed_recently = self.score.is_in_doubt();
+        has_failed_recently && (has_just_passed || is_strained)
     }
 
-    /// The interval while more results are needed soon: `fastinter`, or a third of that during a flaky app's long
-    /// series of failures. Otherwise an app that passes a quarter of its checks would count as broken by chance about
-    /// once an hour.
+    /// The interval while more results are needed soon. It is normally `fastinter`.
+    ///
+    /// It is a third of that while a *flaky* app, which fails a large share of its checks, has a long series of
+    /// failures. An app counts as broken if it gives no right answer for some time, and more runs in that time give it
+    /// more chances. Otherwise an app that passes a quarter of its checks would count as broken about once an hour, by
+    /// bad luck alone.
     fn short_interval(&self, now: Instant) -> Duration {
         // The long series begins at three times `fall` failures in a row.
         let may_be_chance = self.score.level() == TroubleLevel::Flaky
@@ -70,24 +80,28 @@ impl Schedule {
         if may_be_chance { self.config.fastinter / 3 } else { self.config.fastinter }
     }
 
-    /// Runs the check now, because there is a hint that its result has changed. `passes` is the expected result.
+    /// Runs the check at once, because there is a hint that its result has changed, such as a socket that has gone.
+    /// `passes` is the result that the hint suggests.
     ///
-    /// Nothing happens if that agrees with the state, or if results against the state are already being counted.
-    /// Otherwise repeated hints could bring `fall` failures in quick succession, and a short outage would take the check
-    /// down.
+    /// The hint is ignored if it agrees with the check's state. It is also ignored if the last run already contradicts
+    /// the state. Otherwise repeated hints could cause `fall` failures in quick succession, and a very short outage
+    /// would take the check down.
     pub fn run_early(&mut self, now: Instant, passes: bool) {
-        let is_first = !self.streak.is_changing() && passes != (self.streak.state == AppState::Up);
-        if is_first {
+        let contradicts_state = passes != (self.streak.state == AppState::Up);
+        if contradicts_state && !self.streak.is_changing() {
             self.run_by(now);
         }
     }
 
-    /// Sets whether the check runs every `fastinter`. The first such run starts at once, or `fastinter` after the last
-    /// one. If the app has stopped answering, the current run no longer waits beyond its `timeout`.
+    /// Sets whether the check is hurried, and so runs every `fastinter`. The first hurried run starts `fastinter` after
+    /// the last result, or at once if that time is over.
     pub(in crate::check) fn set_hurried(&mut self, now: Instant, is_hurried: bool) {
+        // A check whose state is about to change runs every `fastinter` anyway.
         if is_hurried && !self.is_hurried && !self.streak.is_changing() {
             let rested_at = self.last.as_ref().map_or(now, |(at, _)| *at + self.config.fastinter);
             self.run_by(rested_at.max(now));
+            // A run may be waiting beyond its `timeout` for a late answer. End that wait if the app has given no right
+            // answer lately.
             if !self.score.still_answers(now) {
                 self.end_patience(now);
             }

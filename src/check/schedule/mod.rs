@@ -38,12 +38,15 @@ pub struct Schedule {
     spread: Duration,
     /// Whether the check runs every `fastinter`, because another server shows a change that may affect this one too.
     is_hurried: bool,
-    /// Whether the next result is the retry that the setting `confirms_fall` asks for.
+    /// Whether the next result is a retry. With `confirms_fall`, an error response is retried once before it takes the
+    /// check down.
     is_confirming: bool,
+    /// Decides whether a run may wait beyond its `timeout` for a late answer.
     patience: Patience,
 
     /// How the last run ended, and when.
     last: Option<(Instant, Outcome)>,
+    /// The passes or failures in a row, and the state that follows from them.
     streak: Streak,
     /// When the current failures probably began: halfway between the last pass and the result after it.
     failing_since: Option<Instant>,
@@ -55,8 +58,8 @@ pub struct Schedule {
     loss: LossMeter,
     /// The last failure was a wrong status or body.
     has_failed_by_answer: bool,
-    /// Whether the page lacks the expected text. It is set when the check goes down for that reason, or is allowed to pass
-    /// without the text. A pass with the text clears it.
+    /// Whether the page lacks the expected text. Either the check has gone down for that reason, or it was allowed to
+    /// pass because no server has the text. This is cleared when a run finds the text again.
     lacks_text: bool,
     /// Whether the app is in maintenance. Failures do not add to the score then.
     pub(super) is_in_maintenance: bool,
@@ -72,6 +75,7 @@ pub enum Step {
     Kill,
 }
 
+/// Where the check is in its cycle of runs.
 #[derive(Debug)]
 enum RunPhase {
     /// Between two runs.
@@ -92,7 +96,7 @@ impl Schedule {
             phase: RunPhase::Waiting {
                 run_at: now + rng.duration_below(config.interval.min(FIRST_RUN_WITHIN)),
             },
-            // At most half, so that consecutive runs are still spaced out.
+            // At most half the interval, so that the first two runs are not too close together.
             spread: rng.duration_below(config.interval / 2),
             config,
             is_hurried: false,
@@ -184,11 +188,13 @@ impl Schedule {
         }
     }
 
-    /// Whether this error response is retried before it takes the check down. Without the retry, an app that fails 1 %
-    /// of its requests would go down about four times a year.
+    /// Whether to retry the run instead of counting it. That is done once, for an error response that would take the
+    /// check down. Without the retry, an app that fails 1 % of its requests would go down about four times a year.
     fn needs_confirmation(&self, outcome: &Outcome) -> bool {
         let is_wrong = outcome.is_wrong_answer() || matches!(outcome, Outcome::NoStatus(_));
-        self.config.confirms_fall && is_wrong && self.streak.is_decisive(&self.config) && !self.is_confirming
+        let takes_check_down = self.streak.is_decisive(&self.config);
+        let may_retry = self.config.confirms_fall && !self.is_confirming;
+        is_wrong && takes_check_down && may_retry
     }
 
     /// Aborts the current run without counting it. Returns `None` if there is nothing to abort.

@@ -38,18 +38,20 @@ impl Schedule {
         self.failing_since
     }
 
-    /// Whether the check cannot be started, so that [`Schedule::state`] may be out of date.
+    /// Whether this machine lacks the resources to start the check, so that [`Schedule::state`] may be out of date.
     pub fn is_untried(&self) -> bool {
         self.streak.untried_since.is_some()
     }
 
-    /// Whether the last `fall` runs have failed, and the last of them by its status or body.
+    /// Whether the check is failing right now because of its responses: it has failed `fall` times in a row, and its
+    /// latest run got a wrong status or body.
     pub fn answers_wrongly(&self) -> bool {
         self.streak.fails >= self.config.fall
             && self.last().is_some_and(|(_, outcome)| outcome.is_wrong_answer())
     }
 
-    /// Whether the last failure was a wrong status or body.
+    /// Whether the check's most recent failure was a wrong status or body. Unlike [`Schedule::answers_wrongly`], this
+    /// needs only one failure, and stays true when the check passes again.
     pub(in crate::check) fn has_failed_by_answer(&self) -> bool {
         self.has_failed_by_answer
     }
@@ -68,7 +70,7 @@ impl Schedule {
         &self.score
     }
 
-    /// How long the app may go without a success, and still count as busy.
+    /// How long the app may give no right answer, and still count as busy rather than broken.
     pub fn silence_max(&self) -> Duration {
         silence_max(&self.config)
     }
@@ -76,13 +78,14 @@ impl Schedule {
 
 /// The time for which the app has failed its visitors.
 impl Schedule {
-    /// Counts the time since the last run as failed, if the last `fall` runs have failed.
+    /// Counts the time from the last run until `now` as failed, if the check has failed `fall` times in a row.
     pub(in crate::check) fn count_outage_until(&mut self, now: Instant) {
         if self.streak.fails >= self.config.fall {
             self.loss.extend_failure(now, silence_max(&self.config));
         }
     }
 
+    /// Returns the failed time that has accrued since the last call.
     pub(in crate::check) fn take_failed_time(&mut self) -> Duration {
         self.loss.take()
     }
@@ -98,7 +101,8 @@ impl Schedule {
         self.lacks_text = false;
     }
 
-    /// If the check is down for a missing text, it is up from now on, and those failures are forgotten.
+    /// Makes the check up and forgets its failures, if it is down because its page lacks the expected text. The app
+    /// calls this when no server of the site has that text.
     pub(in crate::check) fn excuse_missing_text(&mut self) {
         if self.streak.state != AppState::Down {
             return;
@@ -111,8 +115,10 @@ impl Schedule {
         self.score = Score::default();
     }
 
-    /// Resets the score. A flaky check may be up by chance, so it goes down and needs `rise` new passes, unless
-    /// `is_tested` says that it has just passed a test.
+    /// Resets the score, after a turn's command that may have repaired the app.
+    ///
+    /// A *flaky* check, which fails a large share of its runs, may be up only by chance. So it is set to down, and
+    /// needs `rise` new passes. That is skipped if `is_tested` says that the check has passed since the command.
     pub(in crate::check) fn forget_score(&mut self, is_tested: bool) {
         if self.score.level() == TroubleLevel::Flaky && !is_tested {
             self.streak.set_down();
@@ -120,7 +126,8 @@ impl Schedule {
         self.score = Score::default();
     }
 
-    /// Gives a check without results the level that its app had before.
+    /// Starts the score at `level`, which says how badly the app was failing before picored restarted or reloaded. A
+    /// check that already has a result keeps its own score.
     pub(in crate::check) fn resume(&mut self, now: Instant, level: TroubleLevel) {
         if self.last.is_none() {
             self.score = Score::resumed(now, &self.config, level);

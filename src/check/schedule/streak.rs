@@ -10,11 +10,12 @@ use crate::check::attempt::Outcome;
 use crate::check::{AppState, CheckConfig};
 use crate::time::Instant;
 
-/// The first value of `startup_interval`. It doubles with each failure once the check is down.
+/// The first value of `startup_interval`. If the check goes down, each further failure doubles that value.
 const STARTUP_INTERVAL_FIRST: Duration = Duration::from_secs(10);
 /// How long a check may be impossible to start before it counts as down.
 pub(super) const UNTRIED_MAX: Duration = Duration::from_secs(600);
 
+/// A check's current series of equal results, and its state.
 #[derive(Debug)]
 pub(super) struct Streak {
     /// `Unknown` at first, then `Up` or `Down`.
@@ -25,7 +26,8 @@ pub(super) struct Streak {
     pub(super) fails: u16,
     /// Since when the check could not be started. That counts as a failure only after [`UNTRIED_MAX`].
     pub(super) untried_since: Option<Instant>,
-    /// An upper limit on the interval while the check has never been up. It is `None` afterwards.
+    /// An upper limit on the interval until the check is up for the first time, so that a check with a long interval
+    /// does not delay the app's start. It is `None` afterwards.
     pub(super) startup_interval: Option<Duration>,
 }
 
@@ -50,6 +52,7 @@ impl Streak {
         config: &CheckConfig,
         failures_count: bool,
     ) {
+        // A check that is already down is not excused: for it, a lack of resources is one more failure.
         if matches!(outcome, Outcome::NoResources(_)) && self.state != AppState::Down {
             return self.add_untried(now, config);
         }
@@ -82,6 +85,7 @@ impl Streak {
         }
     }
 
+    /// Counts a run that could not be started. The check goes down once that has lasted for [`UNTRIED_MAX`].
     fn add_untried(&mut self, now: Instant, config: &CheckConfig) {
         let untried_since = self.untried_since.take().unwrap_or(now);
         if now.since(untried_since) < UNTRIED_MAX {

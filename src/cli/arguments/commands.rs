@@ -12,6 +12,7 @@ use crate::tools::setup::{DoctorOptions, InstallOptions, Removal};
 /// Builds the command `name`. `words` are the arguments after its name that are not options.
 pub fn command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, String> {
     Ok(match (name, words) {
+        // This is `run --cron`. A plain `run` starts the daemon, and never gets here.
         ("run", []) => Command::Cron,
         ("init", _) => Command::Init(init::options(words, args)?),
         ("install" | "uninstall", _) if args.config.is_some() || args.socket.is_some() => {
@@ -47,11 +48,14 @@ pub fn command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, 
         }
         ("status", []) if args.has("prometheus") => Command::Prometheus,
         ("uptime", []) => Command::Uptime { page: args.value("page") },
+        // `holds` asks whether this server is published for the app. With `--writes`, it asks whether it is the
+        // primary.
         ("holds", [app]) if args.has("writes") => Command::IsPrimary { app: app.clone() },
         ("holds", [app]) => Command::Holds { app: app.clone() },
         ("copy", [] | [_]) => Command::Copy { app: words.first().cloned(), is_forced: args.has("force") },
         ("promote", [app]) => Command::Promote { app: app.clone(), is_forced: args.has("force") },
         ("maint", _) => maint::command(words, args)?,
+        // Any other command is one request to the daemon. This also reports a command with the wrong number of words.
         _ => Command::Ask(requests::request(name, words, args)?),
     })
 }

@@ -12,10 +12,11 @@ const SITE_OPTIONS: &[&str] =
 /// The options that cannot be used with the name of a site.
 const SITELESS_OPTIONS: &[&str] = &["node", "join"];
 
-/// `words` are the sites' names.
+/// Builds the options of `init`. `words` are the sites' names.
 pub fn options(words: &[String], args: &RawArgs) -> Result<InitOptions, String> {
     let options_of_other_form = if words.is_empty() { SITE_OPTIONS } else { SITELESS_OPTIONS };
     if args.has_any(options_of_other_form) {
+        // The error is the usage line of `init`. It quotes no word, so the second argument is empty.
         return Err(wrong_words("init", ""));
     }
     if args.value("node").is_some_and(|name| name.contains('=')) {
@@ -35,6 +36,7 @@ pub fn options(words: &[String], args: &RawArgs) -> Result<InitOptions, String> 
         ttl: ttl.map_err(|_| "--ttl takes whole seconds, such as 30")?,
         mail: args.list("mail"),
         chat: args.value("chat").map(|url| Chat::new(&url)),
+        // The command line has no options for these three.
         lowers_ttl: false,
         body_contains: None,
         check_settings: Vec::new(),
@@ -49,7 +51,8 @@ pub fn options(words: &[String], args: &RawArgs) -> Result<InitOptions, String> 
     })
 }
 
-/// Splits the words at commas and spaces. A URL stays whole, because its path may contain a comma. An empty word is kept.
+/// Returns the sites' names. One word may list several, with commas or spaces between them. A word with a slash is a
+/// URL and stays whole, because its path may contain a comma. An empty word is passed on as an empty name.
 fn site_names(words: &[String]) -> Vec<String> {
     let mut names = Vec::new();
     for word in words {

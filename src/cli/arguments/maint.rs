@@ -17,7 +17,7 @@ use crate::tools::release;
 /// The options that only `maint run` takes.
 const RUN_OPTIONS: &[&str] = &["drain", "quick", "reboot", "any-page", "force"];
 
-/// `words` are the arguments after `maint` that are not options.
+/// Builds one of the three forms. `words` are the arguments after `maint` that are not options.
 pub fn command(words: &[String], args: &RawArgs) -> Result<Command, String> {
     if let [first, program @ ..] = words
         && first == "run"
@@ -26,6 +26,7 @@ pub fn command(words: &[String], args: &RawArgs) -> Result<Command, String> {
         return run(program, SharedOptions::read(Switch::On, args)?, args);
     }
 
+    // The only word must be `on` or `off`. Otherwise the error is the usage line of `maint`.
     let to = Switch::parse(&words.join(" ")).ok_or_else(|| wrong_words("maint", ""))?;
     let shared = SharedOptions::read(to, args)?;
     if args.has_any(RUN_OPTIONS) {
@@ -46,6 +47,8 @@ fn switch(to: Switch, shared: SharedOptions) -> Result<Command, String> {
     if skip.is_some() {
         return Err("--skip is for `maint run` and `maint on --wait`".into());
     }
+    // `exact` would limit `off` to the override with exactly this app and node. `by`, the operator's name, is added
+    // later.
     Ok(Command::Ask(Request::Maint { to, exact: false, app, node, for_secs, reason, by: None }))
 }
 
@@ -81,8 +84,8 @@ fn run(command: &[String], mut shared: SharedOptions, args: &RawArgs) -> Result<
     Ok(Command::MaintRun { turn: shared.into_turn_request(args), options })
 }
 
-/// The fixed wait for the last visitors in `maint run`, or `None` if the wait follows DNS. Unlike other durations, it may
-/// be 0.
+/// How long `maint run` *drains* the server: the wait for its last visitors, before the command runs. `None` means that
+/// the wait is derived from DNS. Unlike the other options with a duration, `--drain` may be 0.
 fn drain(args: &RawArgs) -> Result<Option<Duration>, String> {
     match args.value("drain") {
         None if args.has("quick") => Ok(Some(release::QUICK_DRAIN)),
@@ -96,14 +99,17 @@ fn drain(args: &RawArgs) -> Result<Option<Duration>, String> {
 struct SharedOptions {
     app: Option<String>,
     node: Option<String>,
+    /// How long the maintenance lasts (`--for`).
     for_secs: Option<u64>,
     reason: Option<String>,
+    /// How long to wait for the turn (`--wait`).
     wait: Option<Duration>,
-    /// The nodes of `--skip`. The list is never empty.
+    /// The servers that may be out without making this turn wait (`--skip`). The list is never empty.
     skip: Option<Vec<String>>,
 }
 
 impl SharedOptions {
+    /// Reads the options. `to` says whether the maintenance is switched on or off.
     fn read(to: Switch, args: &RawArgs) -> Result<Self, String> {
         let for_secs = args.seconds("for")?;
         let wait = args.seconds("wait")?.map(Duration::from_secs);
@@ -116,9 +122,11 @@ impl SharedOptions {
         Ok(Self { app: args.value("app"), node: args.value("node"), for_secs, reason, wait, skip })
     }
 
+    /// Builds the request that asks the daemon for the turn.
     fn into_turn_request(self, args: &RawArgs) -> Request {
         let Self { app, for_secs, reason, skip, .. } = self;
         let (force, quick) = (args.has("force"), args.has("quick"));
+        // The command line does not give `by`, `run` and `release`, so they start out unset.
         Request::TakeTurn { app, for_secs, reason, by: None, run: None, skip, force, release: false, quick }
     }
 }

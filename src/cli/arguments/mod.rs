@@ -22,7 +22,8 @@ use crate::text::typed;
 use crate::tools::dispatch::{Command, CommonOptions};
 use raw::RawArgs;
 
-/// `__release NUMBER` is for `scripts/deploy`. Unlike other internal commands, it takes the common options.
+/// The internal command `__release NUMBER`, with which `scripts/deploy` tells the daemon which release this server has.
+/// Unlike other internal commands, it takes the common options, such as `--config`.
 const RELEASE: &str = "__release";
 
 /// A valid command line.
@@ -32,12 +33,13 @@ pub struct Invocation {
     pub options: CommonOptions,
 }
 
+/// What the command line asks for.
 #[derive(Debug, PartialEq)]
 pub enum Action {
     /// The help for one command, or for the whole program.
     Help(Option<&'static str>),
     Version,
-    /// `run` without `--cron`: this process becomes the daemon.
+    /// `picored run`: this process becomes the daemon. `run --cron` is an ordinary command instead.
     Daemon,
     Command(Box<Command>),
 }
@@ -47,7 +49,7 @@ pub fn parse(parser: lexopt::Parser) -> Result<Invocation, String> {
     validate(RawArgs::collect(parser)?)
 }
 
-/// Decides what to do. `--version` and `--help` come before any command.
+/// Decides what to do. `--version` and `--help` take precedence over a command.
 fn validate(args: RawArgs) -> Result<Invocation, String> {
     let name = args.words.first().map(String::as_str);
     let action = match name {
@@ -59,13 +61,14 @@ fn validate(args: RawArgs) -> Result<Invocation, String> {
         Some(name) if args.help => Action::Help(Some(known_command(name)?)),
         Some(name) => action(known_command(name)?, &args)?,
     };
-    let has_json = matches!(action, Action::Help(_) | Action::Version)
+    let accepts_json = matches!(action, Action::Help(_) | Action::Version)
         || name.is_some_and(|name| WITH_JSON.contains(&name));
-    if args.json && !has_json {
+    if args.json && !accepts_json {
         return Err(format!("--json is for {}", WITH_JSON.join(", ")));
     }
 
     let options = CommonOptions {
+        // A file that the operator has named with `--config` must exist.
         is_named: args.config.is_some(),
         config: args.config.unwrap_or_else(|| CONFIG_DEFAULT.into()),
         socket: args.socket,
@@ -76,6 +79,7 @@ fn validate(args: RawArgs) -> Result<Invocation, String> {
 
 /// The command with this name. The error suggests a similar one.
 fn known_command(name: &str) -> Result<&'static str, String> {
+    // `nearest` finds the most similar name, which is the name itself if it is spelled correctly.
     match units::nearest(name, usage::commands().map(|help| help.name)) {
         Some(same) if same == name => Ok(same),
         Some(near) => Err(format!("unknown command {}; did you mean {near}?", typed(name))),

@@ -12,7 +12,7 @@ use crate::cli::syntax::{CommandOption, OPTIONS, USAGES};
 use crate::control::FOR_MAX_SECS;
 use crate::text::{parse_duration, typed};
 
-/// The arguments before validation.
+/// The arguments before validation. The first five fields are the options that all commands share.
 #[derive(Default)]
 pub struct RawArgs {
     pub config: Option<PathBuf>,
@@ -22,7 +22,8 @@ pub struct RawArgs {
     pub version: bool,
     /// The arguments that are not options. The first is the command's name.
     pub words: Vec<String>,
-    /// Options of single commands, by their long names, with their values.
+    /// The options that belong to a particular command, each with its long name and its value. A flag has an empty
+    /// value.
     pub options: Vec<(&'static str, String)>,
 }
 
@@ -103,7 +104,8 @@ fn utf8(word: OsString) -> Result<String, String> {
     word.into_string().map_err(|word| format!("not UTF-8: {}", typed(&word.to_string_lossy())))
 }
 
-/// The message for a command with too many or too few words.
+/// The message for the command `name` when it has too many or too few words. That is its usage line. If the command
+/// takes no words at all, the message quotes `first`, the first word that it was given.
 pub fn wrong_words(name: &str, first: &str) -> String {
     match USAGES.iter().find(|(command, _)| *command == name) {
         Some((_, arguments)) => format!("usage: picored {name} {arguments}"),

@@ -36,6 +36,7 @@ pub fn request(name: &str, words: &[String], args: &RawArgs) -> Result<Request, 
         ("log-level", [level]) => {
             Request::LogLevel { level: control::level(level)?.as_str().to_ascii_lowercase() }
         }
+        // `program` would restrict the test to a handler that runs that program. The command line has no such option.
         ("test-handler", [handler]) => Request::TestHandler {
             handler: handler.clone(),
             program: None,
@@ -57,6 +58,7 @@ fn app_override(app: &str, to: &str, args: &RawArgs) -> Result<Request, String> 
     if args.has("for") && to == ForceTo::Auto {
         return Err("--for cannot be used with auto".into());
     }
+    // `by`, the operator's name, is added later.
     Ok(Request::App { app: app.into(), to, for_secs: args.seconds("for")?, by: None })
 }
 
@@ -72,10 +74,12 @@ fn join_targets(words: &[String]) -> Result<Vec<String>, String> {
     if words.len() > JOIN_ONCE_MAX {
         return Err(format!("at most {JOIN_ONCE_MAX} addresses at once"));
     }
+    // This is only a rough limit, with room for a port. `join_target` checks the exact length.
     if let Some(long) = words.iter().find(|word| word.len() > 2 * HOST_MAX) {
         return Err(format!("{}: a host name has at most {HOST_MAX} characters", typed(long)));
     }
     for word in words {
+        // Warn if the last group of an IPv6 address may have been meant as a port.
         if let Some(warning) = unclear_port(word) {
             complain(&format!("{word} {warning}"));
         }

@@ -19,6 +19,7 @@ pub use syntax::{Host, host_port, lacks_zone, unclear_port};
 /// memberlist's and Serf's port.
 pub const GOSSIP_PORT: u16 = 7946;
 
+/// The error for a check whose address is a host name.
 const RESOLVE_ADVICE: &str = "host names are not looked up for checks; write the IP address, or localhost";
 
 /// Parses an IP address with or without a port.
@@ -55,7 +56,7 @@ pub fn public_ip(text: &str) -> Result<IpAddr, String> {
     Ok(ip)
 }
 
-/// The address of a check.
+/// The address of a check. It is *literal*: an IP address or `localhost`, which need no DNS lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Literal {
     pub addr: SocketAddr,
@@ -63,7 +64,8 @@ pub struct Literal {
     pub is_localhost: bool,
 }
 
-/// Parses the address of a check. Names that need a DNS lookup are rejected.
+/// Parses the address of a check. Names that need a DNS lookup are rejected. Without a `default_port`, the text must
+/// have a port.
 pub fn literal(text: &str, default_port: Option<u16>) -> Result<Literal, String> {
     let (host, port) = host_port(text)?;
     let (ip, is_localhost) = match host {
@@ -72,6 +74,7 @@ pub fn literal(text: &str, default_port: Option<u16>) -> Result<Literal, String>
         Host::Name(name) => return Err(format!("{}: {RESOLVE_ADVICE}", quoted(name))),
     };
     let port = port.or(default_port).ok_or_else(|| match unclear_port(text) {
+        // The text is an IPv6 address whose last group looks like a port. `how` says how to write a port.
         Some(how) => format!("{} {how}", quoted(text)),
         None => format!("{} has no port, as in \"127.0.0.1:5432\"", quoted(text)),
     })?;
@@ -87,7 +90,8 @@ pub fn tcp(text: &str) -> Result<Literal, String> {
     literal(text, None)
 }
 
-/// Formats an address with its port, but avoids the confusing `[::1:7946]:7946`.
+/// Formats an address with its port. The default port is left out if the IPv6 address itself ends with the same digits.
+/// An operator who wrote `::1:7946` probably meant those as the port, and `[::1:7946]:7946` would be confusing.
 pub fn show_addr(addr: &SocketAddr) -> String {
     let (ip, port) = (addr.ip().to_string(), addr.port());
     match port == GOSSIP_PORT && ip.ends_with(&format!(":{port}")) {

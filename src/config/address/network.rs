@@ -14,6 +14,7 @@ pub fn cidr(text: &str) -> Result<Cidr, String> {
         None => (text, None),
     };
     let addr: IpAddr = addr.parse().map_err(|_| not_a_network(text))?;
+    // A single address is a network whose prefix has all the address's bits.
     let bits = if addr.is_ipv4() { 32 } else { 128 };
     let prefix = match prefix {
         None => bits,
@@ -22,7 +23,8 @@ pub fn cidr(text: &str) -> Result<Cidr, String> {
         }
     };
 
-    // An IPv4-mapped network becomes IPv4. The first 96 bits of its prefix are those of the mapping.
+    // An IPv4-mapped network becomes IPv4. For example, `::ffff:192.0.2.0/120` becomes `192.0.2.0/24`, because the
+    // first 96 bits are the fixed part `::ffff:`.
     let (addr, prefix) = match addr.to_canonical() {
         IpAddr::V4(ip) if bits == 128 && prefix >= 96 => (ip.into(), prefix - 96),
         _ => (addr, prefix),

@@ -32,6 +32,7 @@ fn read_host_port(text: &str) -> Result<(Host<'_>, Option<u16>), String> {
     if let Ok(ip) = text.parse() {
         return Ok((Host::Ip(ip), None));
     }
+    // An IPv6 address with a zone, such as `fe80::1%eth0`.
     if let Some((_, zone)) = text.split_once('%') {
         let zone = zone.split(']').next().unwrap_or_default();
         return Err(format!(
@@ -40,6 +41,7 @@ fn read_host_port(text: &str) -> Result<(Host<'_>, Option<u16>), String> {
             quoted(text)
         ));
     }
+    // An IPv6 address in brackets, with or without a port.
     if let Some(rest) = text.strip_prefix('[') {
         let (inside, after) = rest.split_once(']').ok_or("a ] is missing")?;
         let ip: Ipv6Addr =
@@ -50,6 +52,7 @@ fn read_host_port(text: &str) -> Result<(Host<'_>, Option<u16>), String> {
             None => Err(format!("{} follows the ]; a port is written [{ip}]:7946", quoted(after))),
         };
     }
+    // What remains is a name or an IPv4 address, with or without a port.
     let Some((before, digits)) = text.rsplit_once(':') else { return Ok((host(text)?, None)) };
     if before.contains(':') {
         let text = quoted(text);
@@ -58,6 +61,7 @@ fn read_host_port(text: &str) -> Result<(Host<'_>, Option<u16>), String> {
     Ok((host(before)?, Some(port(digits)?)))
 }
 
+/// Parses an IP address or a host name. DNS allows 253 characters in a name, and 63 in each of its labels.
 fn host(text: &str) -> Result<Host<'_>, String> {
     if let Ok(ip) = text.parse() {
         return Ok(Host::Ip(ip));
@@ -86,6 +90,7 @@ fn port(digits: &str) -> Result<u16, String> {
 /// Suggests a correction for common mistakes, such as blanks, `http://`, `/24`, leading zeros or a second
 /// port.
 fn correction(text: &str) -> Option<String> {
+    // Drop the blanks, a scheme, and a path or prefix length. Then split off the port.
     let text = text.trim();
     let text = text.split_once("://").map_or(text, |(_, rest)| rest);
     let text = text.split('/').next()?;
@@ -105,6 +110,7 @@ fn correction(text: &str) -> Option<String> {
         true => host.split('.').map(without_leading_zeros).collect::<Vec<_>>().join("."),
         false => host.to_owned(),
     };
+    // Suggest the result only if it is valid.
     let meant = port.map_or(host.clone(), |port| format!("{host}:{port}"));
     read_host_port(&meant).is_ok().then_some(meant)
 }
@@ -118,6 +124,7 @@ fn without_leading_zeros(digits: &str) -> &str {
 
 /// Returns a warning if the last group of an IPv6 address may have been meant as a port.
 pub fn unclear_port(text: &str) -> Option<String> {
+    // The text is ambiguous if it is a valid IPv6 address both with and without its last group, as `::1:7946` is.
     let (before, digits) = text.rsplit_once(':')?;
     let (ip, port) = (before.parse::<Ipv6Addr>().ok()?, port(digits).ok()?);
     text.parse::<Ipv6Addr>().ok()?;

@@ -3,6 +3,8 @@
 //! `publish_max` limits how many servers are in DNS at once. The others are *backups*, and `prefer` gives the order of
 //! choice. With `"standby": "read-only"`, the first preferred server is the primary and the others refuse writes. `copy`
 //! lists the data that they fetch from the primary.
+//!
+//! `report` collects errors and warnings, and the values that `check-config --show` prints.
 
 use core::time::Duration;
 
@@ -13,14 +15,17 @@ use crate::config::schema::app::{self, App};
 use crate::config::section::Section;
 use crate::safety::ranking::backup::{Backup, Standby};
 
-/// Returns `None` if the app has no `publish_max`, so that all its healthy servers are published.
+/// Reads these settings. Returns `None` if the app has no `publish_max`, so that all its healthy servers are published.
 pub fn read(report: &mut Report, app: &Section<'_, App>) -> Option<Backup> {
     let standby = app.get(&app::STANDBY, report);
+    // `copy_retention` is how long a standby keeps the data that its copies have replaced. Its default only applies to
+    // an app with `copy`.
     let is_retention_used = app.is_set(&app::COPY) || app.is_set(&app::COPY_RETENTION);
     let copy_retention =
         if is_retention_used { app.get(&app::COPY_RETENTION, report) } else { Duration::ZERO };
 
     let backup = if app.is_set(&app::PUBLISH_MAX) {
+        // The key is set, so the 0 only stands in for an invalid value, which is reported.
         let publish_max = app.field(&app::PUBLISH_MAX).get_or(report, 0);
         Some(Backup {
             publish_max: usize::try_from(publish_max).unwrap_or(usize::MAX),
@@ -57,6 +62,7 @@ fn copy_entries(report: &mut Report, app: &Section<'_, App>) -> Vec<Box<str>> {
     for (text, spot) in &entries {
         match Data::parse(text) {
             None => report.at(spot, data::FORMS),
+            // With `age:PROGRAM`, the operator copies all the data, so picored has nothing else to copy.
             Some(Data::Age(_)) if entries.len() > 1 => report.at(spot, "must be the only entry"),
             Some(_) if valid.contains(&(*text).into()) => {
                 report.at(spot, "is the same entry again; remove it")

@@ -3,6 +3,9 @@
 //! A check inherits `interval`, `fastinter`, `timeout`, `rise` and `fall` from its app, unless it sets its own.
 //! `fastinter` is the shorter interval that applies while the check's results are changing. `rise` passes in a row make
 //! the check up, and `fall` failures in a row make it down.
+//!
+//! `report` collects errors and warnings, and the values that `check-config --show` prints. A `Spot` is a value with
+//! its place in the file.
 
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
@@ -21,14 +24,17 @@ use crate::safety::Verify;
 /// Reads the app's list of checks. An invalid check is left out.
 pub fn read_all(report: &mut Report, app: &Section<'_, App>, server: LocalServer<'_>) -> Vec<CheckConfig> {
     let spots = match app.spot(&app::CHECKS) {
+        // The caller has handled `"always_up"`, so any string is a mistake here.
         Some(spot) if spot.value.text().is_some() => {
             report.wrong_type(spot, "a list of checks, or \"always_up\"");
             Vec::new()
         }
+        // `otherwise` reads the key as a list, and `limited` enforces its greatest length.
         _ => app.field(&app::CHECKS).otherwise().limited(report, "checks"),
     };
     let (mut checks, mut shown) = (Vec::new(), Vec::new());
     for spot in &spots {
+        // `capture` returns the check's values for `--show`, so that they can be shown as one list.
         let (check, values) = report.capture(|report| read_one(report, spot, app, server));
         checks.extend(check);
         shown.push(values);
@@ -37,6 +43,7 @@ pub fn read_all(report: &mut Report, app: &Section<'_, App>, server: LocalServer
     checks
 }
 
+/// Reads the check at `spot`. Returns `None` if it has no valid target.
 fn read_one(
     report: &mut Report,
     spot: &Spot<'_>,
@@ -44,7 +51,8 @@ fn read_one(
     server: LocalServer<'_>,
 ) -> Option<CheckConfig> {
     let section = Section::<Check>::open(report, spot);
-    // `SharedTiming::read` has already reported the mistakes in the app's values.
+    // The app's values are read with a report that is thrown away, because `SharedTiming::read` has already reported
+    // their mistakes.
     let discarded = &mut Report::default();
 
     let interval = section.field(&check::INTERVAL).get_or(report, app.get(&app::INTERVAL, discarded));
@@ -127,8 +135,10 @@ fn check_timeout_fits(report: &mut Report, spot: &Spot<'_>, timeout: Duration, i
 
 /// The address at which the daemon watches for a listening socket. When that disappears or returns, the check runs early.
 ///
-/// A check without an address, such as a script, uses the port of `verify` on loopback. A check whose `fastinter` is not
-/// shorter than its `interval` gets no address. So an operator who wants a fixed pace needs only that one setting.
+/// A check without an address, such as a script, uses loopback with the port of the app's setting `verify`.
+///
+/// Nothing is watched if `fastinter` is not shorter than `interval`. An operator can thus get a strictly fixed pace,
+/// without any early runs, by setting `fastinter` alone.
 pub fn listener(check: &CheckConfig, verify: Option<&Verify>) -> Option<SocketAddr> {
     if check.fastinter >= check.interval {
         return None;

@@ -1,5 +1,5 @@
-//! The DNS names of an app. They come from the variable `DNS_NAME` of its handlers, and `untested_names` lists those that
-//! picored does not test.
+//! The DNS names of an app. They come from the variable `DNS_NAME` of its handlers. picored tests the web server's
+//! certificate for each name, except for those that the app lists in `untested_names`.
 
 use crate::agent::AppConfig;
 use crate::config::report::Report;
@@ -9,6 +9,7 @@ use crate::delivery;
 
 /// Gives each app the names in `DNS_NAME` of the handlers that publish it.
 pub fn add_names(apps: &mut [AppConfig], handlers: &[delivery::Config]) {
+    // Only the shared handlers count: those that publish addresses, and run on one node for the whole cluster.
     for handler in handlers.iter().filter(|handler| handler.mode.publishes() && handler.place.is_one()) {
         let Some((_, names)) = handler.env.iter().find(|(key, _)| **key == *"DNS_NAME") else { continue };
         for app in apps.iter_mut().filter(|app| handler.has_app(&app.check.name)) {

@@ -40,6 +40,7 @@ pub fn read(
         publish::addresses(&mut Report::default(), root.field(&top::PUBLISH)).first().copied().or(gossip);
     let members = root.field(&top::APPS).members(report);
     let names: Vec<&str> = members.iter().map(|(name, ..)| *name).collect();
+    // The apps that this node's entry lists. `None` means that it serves all apps.
     let served = context.entry.and_then(|entry| entry.apps(report, &names));
 
     let mut apps = Vec::new();
@@ -57,7 +58,8 @@ pub fn read(
     apps
 }
 
-/// Reads an app that this node does not serve. Its checks never run here, but they still give `verify` its default.
+/// Reads an app that this node does not serve. Its checks never run here. They are still read, because the default of
+/// the setting `verify` comes from them. The result has no checks.
 fn read_unserved_app(
     report: &mut Report,
     name: &str,
@@ -65,11 +67,13 @@ fn read_unserved_app(
     context: &NodeContext<'_>,
     addr: Option<IpAddr>,
 ) -> AppConfig {
-    // Any address will do for `{addr}`, and the checks' programs need not exist.
+    // Any address will do for `{addr}`. The checks' programs need not exist on this machine, so they are taken off the
+    // list of programs that the driver tests.
     let programs_before = report.programs.len();
     let app = read_app(report, name, spot, context, addr.or(Some(Ipv4Addr::LOCALHOST.into())));
     report.programs.truncate(programs_before);
 
+    // Show an empty list of checks.
     report.show_list(&app::CHECKS, [""; 0]);
     AppConfig { check: app.check.unserved(), ..app }
 }
@@ -83,9 +87,12 @@ fn read_app(
     addr: Option<IpAddr>,
 ) -> AppConfig {
     let section = Section::<App>::open(report, spot);
+    // The file is read again for each entry of `nodes`. What is the same for all servers is only read the first time.
+    // Here that is whether the names in `prefer` have entries in `nodes`.
     if context.is_first_reading {
         context.nodes.check_names(report, section.field(&app::PREFER));
     }
+    // Warn if the app's `publish` would give several servers the same address.
     context.nodes.note_common(report, &section.field(&app::PUBLISH));
     let timing = SharedTiming::read(report, &section);
     let always_up = read_always_up(report, spot, &section);
@@ -94,6 +101,7 @@ fn read_app(
         report.hide(&app::PUBLISH);
     }
 
+    // Read the checks, and then the settings that depend on them.
     let server =
         LocalServer { addr: publish.first().copied().or(addr), secrets_allowed: context.secrets_allowed };
     let problems_before = report.problem_count();
@@ -102,7 +110,8 @@ fn read_app(
     let has_valid_checks = !always_up && report.problem_count() == problems_before;
 
     let verify = read_verify(report, &section, &checks, has_valid_checks);
-    // After an error, `verify` may be missing only because of that error. `outside` must not complain of it then.
+    // The setting `outside` needs a `verify` endpoint, and reports an error without one. If an earlier error may be the
+    // reason why there is none, assume that there is one, so that one mistake gives one message.
     let may_verify = verify.is_some() || report.problem_count() > problems_before;
     for check in &mut checks {
         check.listener = checks::listener(check, verify.as_ref());
@@ -119,6 +128,7 @@ fn read_app(
         removes_flaky: section.get(&app::FLAKY, report) == FlakyWord::Remove,
         keeps_overloaded: section.get(&app::OVERLOAD, report) == OverloadWord::Keep,
         version,
+        // `add_names` fills in `published` once the handlers have been read.
         names: names::Config { published: Vec::new(), untested: dns_names::untested_names(report, &section) },
     };
     let policy = AppPolicy {
@@ -142,8 +152,8 @@ fn read_always_up(report: &mut Report, spot: &Spot<'_>, section: &Section<'_, Ap
     section.field(&app::CHECKS).word(report) == Some(ChecksWord::AlwaysUp)
 }
 
-/// Reads `verify`, whose default comes from the checks. Without valid checks there is no default, and that is not
-/// reported as a second mistake.
+/// Reads `verify`, the endpoint at which other nodes test the app. Its default comes from the checks. If the checks are
+/// invalid, the default is skipped, so that their mistake causes no second message.
 fn read_verify(
     report: &mut Report,
     section: &Section<'_, App>,

@@ -2,6 +2,10 @@
 //!
 //! `min_up` is the least number of servers that stay in DNS, and `all_down` says what is published when no server is up.
 //! `outside` says whether other nodes probe the app at its public address, and how often.
+//!
+//! A *word* is one of a key's fixed choices, such as `"off"`. `field.word` reads it, and `field.otherwise` reads the
+//! key as its other type. A *spot* is a value with its place in the file. After an error the file is refused, so the
+//! value that is returned then does not matter.
 
 use crate::config::file::Kind;
 use crate::config::key::Range;
@@ -18,6 +22,7 @@ pub fn min_up(report: &mut Report, section: &Section<'_, App>) -> MinUp {
         report.show(&app::MIN_UP, format!("{percent}%"));
         return MinUp::Percent(percent);
     }
+    // The value is no percentage. Check it here, because the usual message for a number would not mention percentages.
     let Range { min, max } = app::MIN_UP.of.range();
     if let Some(spot) = section.spot(&app::MIN_UP)
         && !spot.value.whole().is_some_and(|count| (min..=max).contains(&count))
@@ -36,10 +41,12 @@ pub fn all_down(report: &mut Report, section: &Section<'_, App>) -> AllDown {
         field.reject(report, "is an empty list; to publish nothing, write \"empty\"");
     }
     match (field.word(report), field.spot()) {
+        // `best` is also the default, for a file that does not set the key.
         (_, None) | (Some(AllDownWord::Best), _) => AllDown::Best,
         (Some(AllDownWord::Keep), _) => AllDown::Keep,
         (Some(AllDownWord::All), _) => AllDown::All,
         (Some(AllDownWord::Empty), _) => AllDown::Empty,
+        // The value is neither one of the words nor a list.
         (None, Some(spot)) if !matches!(spot.value.kind, Kind::List(_)) => {
             report.wrong_type(spot, "\"best\", \"keep\", \"all\", \"empty\" or a list of addresses");
             AllDown::Keep
@@ -48,7 +55,8 @@ pub fn all_down(report: &mut Report, section: &Section<'_, App>) -> AllDown {
     }
 }
 
-/// Reads an app's `outside`: `"off"`, `"auto"`, `"warn"` or an interval.
+/// Reads an app's `outside`: `"off"`, `"auto"`, `"warn"` or an interval. `has_verify` says whether the app has the
+/// endpoint that the probes need, from its setting `verify`. Returns `None` for `"off"`.
 pub fn outside(report: &mut Report, app: &Section<'_, App>, has_verify: bool) -> Option<Outside> {
     let field = app.field(&app::OUTSIDE);
     let word = field.word(report);
@@ -56,12 +64,13 @@ pub fn outside(report: &mut Report, app: &Section<'_, App>, has_verify: bool) ->
         let text = "needs an endpoint to try; set \"verify\" to something like \"tcp://{addr}:443\"";
         field.reject(report, text);
     }
-    let has_digit = field.written().starts_with(|c: char| c.is_ascii_digit());
+    let starts_with_digit = field.written().starts_with(|c: char| c.is_ascii_digit());
     match (word, field.spot()) {
         (Some(OutsideWord::Off), _) => None,
         (Some(OutsideWord::Warn), _) => Some(Outside::WARN),
         (Some(OutsideWord::Auto), _) => Some(Outside::AUTO),
-        (None, Some(spot)) if !has_digit && !matches!(spot.value.kind, Kind::Number(_)) => {
+        // The value is none of the words, and does not look like a duration either.
+        (None, Some(spot)) if !starts_with_digit && !matches!(spot.value.kind, Kind::Number(_)) => {
             report.wrong_type(spot, "\"off\", \"auto\", \"warn\" or an interval such as \"60s\"");
             None
         }

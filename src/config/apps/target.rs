@@ -2,6 +2,9 @@
 //!
 //! A check has exactly one of the keys `http`, `https`, `tcp`, `unix` and `exec`, which decides its kind. For example,
 //! `{"tcp": "localhost:5432"}` is a TCP check. `LocalServer::fill` replaces `{addr}` with this server's address.
+//!
+//! `report` collects errors and warnings, and the values that `check-config --show` prints. A `Spot` is a value with
+//! its place in the file.
 
 use crate::check::attempt::{ExecTarget, Target};
 use crate::check::https;
@@ -27,6 +30,7 @@ pub fn read(
     match kind {
         CheckKind::Http => web_check::http(report, section, server),
         CheckKind::Https => {
+            // An HTTPS check needs the program `picored-https`. Note it, so that the driver tests it later.
             report.program(section.spot(&check::HTTPS)?, https::PROGRAM);
             web_check::https(report, section, server)
         }
@@ -56,13 +60,16 @@ fn read_kind(report: &mut Report, spot: &Spot<'_>, section: &Section<'_, Check>)
     first
 }
 
+/// Reports each key that is set but does not apply to this kind of check, such as `ca_file` in a TCP check.
 fn reject_keys_of_other_kinds(report: &mut Report, section: &Section<'_, Check>, kind: CheckKind) {
     for field in section.all_fields().filter(|field| !field.key.is_for(kind as Variant) && field.is_set()) {
+        // The kinds of check to which the key does apply.
         let kinds = field.key.only(CheckKind::NAMES).join(" and ");
         field.reject(report, &format!("applies only to {kinds} checks; this one is \"{kind}\""));
     }
 }
 
+/// Reads a `tcp` check.
 fn tcp(report: &mut Report, section: &Section<'_, Check>, server: LocalServer<'_>) -> Option<Target> {
     let field = section.field(&check::TCP);
     let text = section.get(&check::TCP, report)?;
@@ -77,6 +84,7 @@ fn tcp(report: &mut Report, section: &Section<'_, Check>, server: LocalServer<'_
     Some(Target::Tcp(addr))
 }
 
+/// Reads an `exec` check. `{addr}` is replaced in the arguments, but not in the program's path.
 fn exec(report: &mut Report, section: &Section<'_, Check>, server: LocalServer<'_>) -> Option<Target> {
     let field = section.field(&check::EXEC);
     let mut argv = argv::read(report, field)?;

@@ -14,8 +14,10 @@ impl<'v> Field<'_, 'v, List> {
         self.spot().and_then(|spot| spot.list(report)).unwrap_or_default()
     }
 
-    /// Returns the list's elements up to the key's limit, and reports any more. That message calls them `what`.
+    /// Returns the list's elements up to the key's limit, and reports an error if there are more. `what` is the plural
+    /// noun for the elements in that error, such as `checks`.
     pub fn limited(self, report: &mut Report, what: &str) -> Vec<Spot<'v>> {
+        // `key.of` is the key's declared type, which has the limit.
         let (mut spots, max) = (self.list(report), self.key.of.length_max());
         if let Some(spot) = spots.get(max) {
             report.at(spot, too_many(spots.len(), what, max));
@@ -24,7 +26,8 @@ impl<'v> Field<'_, 'v, List> {
         spots
     }
 
-    /// The valid strings of a [limited](Field::limited) list.
+    /// Like [`Field::limited`], for a list of strings. Returns each string with its spot. An invalid one is reported
+    /// and left out.
     pub fn texts(self, report: &mut Report, what: &str) -> Vec<(&'v str, Spot<'v>)> {
         let (spots, max) = (self.limited(report, what), self.key.of.element().length_max());
         spots.into_iter().filter_map(|spot| Some((spot.text(report, max)?, spot))).collect()
@@ -36,7 +39,8 @@ impl<'v> Field<'_, 'v, List> {
 }
 
 impl<'v> Field<'_, 'v, Map> {
-    /// Returns the object's [members](Spot::members) up to the key's limit, and refuses the file if there are more.
+    /// Returns the object's members, each as its key, the key's byte offset and its value. If there are more than the
+    /// limit, the whole file is refused as too large.
     pub fn members(self, report: &mut Report) -> Vec<(&'v str, usize, Spot<'v>)> {
         let Some(spot) = self.spot() else { return Vec::new() };
         let mut members = spot.members(report).unwrap_or_default();

@@ -25,9 +25,12 @@ pub struct Field<'s, 'v, T> {
     value: PhantomData<T>,
 }
 
-/// The type of a setting that `get` can read. A key without a default has an `Option` as its type. Any other number,
-/// duration, size, text or word was declared with a default, so its getter can rely on finding one.
+/// A type of setting that [`Field::get`] can read.
+///
+/// A key without a default has a type such as `Option<Duration>`. A plain type such as `Duration` means that the key
+/// was declared with a default, so the getter can rely on finding one.
 pub trait Read<'v>: Sized {
+    /// What reading the setting returns.
     type Value;
 
     fn read(field: Field<'_, 'v, Self>, report: &mut Report) -> Self::Value;
@@ -38,6 +41,7 @@ impl<'s, 'v, T> Field<'s, 'v, T> {
         AnyField::new(object, setting).typed()
     }
 
+    /// Reads the value, or the default if the key is not set.
     pub fn get(self, report: &mut Report) -> T::Value
     where
         T: Read<'v>,
@@ -91,6 +95,7 @@ impl<'s, 'v> AnyField<'s, 'v> {
         self.spot().and_then(|spot| spot.value.text()).unwrap_or_default()
     }
 
+    /// The key's path for messages, such as `apps.web.interval`.
     pub fn path(self) -> String {
         join(&self.object.path, self.key.name())
     }
@@ -122,7 +127,8 @@ impl<'s, 'v> AnyField<'s, 'v> {
         }
     }
 
-    /// Adds the type that decides which getters apply. A getter also uses this to call another type's getter.
+    /// Turns this into a [`Field`] of the type `T`, which decides which getters it has. One getter also uses this to
+    /// hand the work to the getter of another type.
     fn typed<T>(self) -> Field<'s, 'v, T> {
         Field { any: self, value: PhantomData }
     }
@@ -135,7 +141,8 @@ pub struct ObjectValues<'v> {
     pub path: String,
     /// The object's byte offset in the file.
     pub at: usize,
-    /// The file's profile or the handler's mode. Defaults can depend on it.
+    /// Selects among a key's defaults. At the top level, it is the position of the file's `profile` in its enum. In a
+    /// handler, it is that of the handler's `mode`.
     pub variant: Variant,
     values: Vec<(&'static Key, Spot<'v>)>,
 }
@@ -154,6 +161,7 @@ impl<'v> ObjectValues<'v> {
         fields
     }
 
+    /// An object in which no key is set.
     pub fn empty(path: String, at: usize) -> Self {
         Self { path, at, variant: 0, values: Vec::new() }
     }

@@ -1,8 +1,10 @@
 //! The getters for keys with a single value: a flag, a duration, a whole number, a size or a text.
 //!
-//! Each checks the value against the range in the key's declaration, and records the result for `check-config --show`
-//! with `report.show`. `spot()` is the value in the file, or `None` if the key is not set. A key with a default is often
-//! read by the getter for its `Option` type, and the default fills the gap.
+//! Each checks the value against the range in the key's declared type, `key.of`. It records the result for
+//! `check-config --show` with `report.show`. `spot()` is the value in the file, or `None` if the key is not set.
+//!
+//! A key with a default, such as a `Duration`, is often read with the getter of `Option<Duration>`. The default is used
+//! if that returns `None`.
 
 use core::time::Duration;
 
@@ -63,6 +65,7 @@ impl Read<'_> for Option<Duration> {
 }
 
 impl<'s, 'v> Field<'s, 'v, Duration> {
+    /// The same key, to be read as `None` if the file does not set it.
     pub fn without_default(self) -> Field<'s, 'v, Option<Duration>> {
         self.typed()
     }
@@ -71,6 +74,7 @@ impl<'s, 'v> Field<'s, 'v, Duration> {
 impl Field<'_, '_, Option<Duration>> {
     /// Reads a duration whose default depends on other settings.
     pub fn get_or(self, report: &mut Report, default: Duration) -> Duration {
+        // Show the default first. `get` replaces it if the file has a valid value.
         report.show(self.key, units::show_duration(default));
         self.get(report).unwrap_or(default)
     }
@@ -93,9 +97,12 @@ impl Field<'_, '_, Option<u64>> {
             let out_of_range =
                 |digits: &str| format!("must be a whole number from {min} to {max}, not {}", quoted(digits));
 
+            // `count` is the value as a whole number. It also accepts digits in quotes.
             match (spot.value.count(), &spot.value.kind) {
                 (Some(read), _) if (min..=max).contains(&read) => number = read,
+                // A number that is out of range, negative or not whole.
                 (_, Kind::Number(digits)) => report.at(spot, out_of_range(digits)),
+                // A number in quotes that is out of range.
                 (Some(_), Kind::Text(digits)) => report.at(spot, out_of_range(digits)),
                 _ => report.wrong_bare_type(spot, "a whole number"),
             }
@@ -132,6 +139,7 @@ impl Read<'_> for Text {
     type Value = Box<str>;
 
     fn read(field: Field<'_, '_, Self>, report: &mut Report) -> Box<str> {
+        // A key of this type is always declared with a default.
         let Unset::Text(default) = field.key.unset else { unreachable!() };
         report.show(field.key, default);
         field.typed::<Option<Self>>().get(report).unwrap_or(default).into()

@@ -2,6 +2,8 @@
 //!
 //! The words are the names of an enum `W`, and a word's position among them selects the variant. A key may take one word
 //! (`W`), a list of words ([`Words`]), or either a word or a value of another type ([`WordOr`]).
+//!
+//! `report.show` records a value for `check-config --show`. `spot()` is the value in the file, if the key is set.
 
 use super::{AnyField, Field, Read};
 use crate::config::key::Unset;
@@ -34,7 +36,8 @@ impl<W: Named> Read<'_> for Words<W> {
 }
 
 impl<'s, 'v, W: Named, T> Field<'s, 'v, WordOr<W, T>> {
-    /// The word that is set or is the default. If there is none, read [`Field::otherwise`].
+    /// The word that the file sets, or the default word if the key is not set. Returns `None` if the value is not a
+    /// word. The caller then reads it with [`Field::otherwise`].
     pub fn word(self, report: &mut Report) -> Option<W> {
         self.optional_word(report).map(W::at)
     }
@@ -46,7 +49,8 @@ impl<'s, 'v, W: Named, T> Field<'s, 'v, WordOr<W, T>> {
 }
 
 impl AnyField<'_, '_> {
-    /// The position of the value among the key's words. Reports any other value.
+    /// For a key that takes only words: the position of its value among them. If the key is not set, or after reporting
+    /// an invalid value, it is the position of the default. Such a key always has one.
     fn checked_word(self, report: &mut Report) -> usize {
         let written = self.spot().and_then(|spot| spot.word(report, self.key.words));
         let Some(word) = written.or(self.default_word()) else { unreachable!() };
@@ -54,7 +58,8 @@ impl AnyField<'_, '_> {
         word
     }
 
-    /// The position of the value among the key's words, if it is one of them.
+    /// For a key that also takes another type: the position of its value or its default among the words. Returns `None`
+    /// for any other value, and reports nothing.
     fn optional_word(self, report: &mut Report) -> Option<usize> {
         let word = match self.is_set() {
             true => word_position(self.key.words, self.written())?,
@@ -64,6 +69,8 @@ impl AnyField<'_, '_> {
         Some(word)
     }
 
+    /// The position of the default word, if the key has one. It may depend on the object's `variant`, which is the
+    /// file's profile or the handler's mode.
     fn default_word(self) -> Option<usize> {
         let Unset::Word(positions) = &self.key.unset else { return None };
         Some(positions[self.object.variant].into())

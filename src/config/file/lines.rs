@@ -19,6 +19,7 @@ impl<'a> LineCounter<'a> {
         if at < self.at {
             *self = Self::new(self.text);
         }
+        // The text between the last offset and this one. If `at` is not a valid offset, it is all the rest.
         let passed = self.text.get(self.at..at).or(self.text.get(self.at..)).unwrap_or_default();
         self.place = passed.chars().fold(self.place, |(line, column), letter| match letter {
             '\n' => (line + 1, 1),

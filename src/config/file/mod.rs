@@ -39,7 +39,7 @@ pub struct Entry<'a> {
     pub value: Value<'a>,
 }
 
-/// A value of the file with its path.
+/// A value of the file with its path, such as `apps.web.checks[0]`. Error messages need both.
 #[derive(Clone)]
 pub struct Spot<'v> {
     pub path: String,

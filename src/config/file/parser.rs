@@ -1,8 +1,9 @@
 //! Parses JSON and keeps the position of every key and value. Members whose key starts with `//` are comments, and are
 //! dropped.
 //!
-//! serde_json does not report positions. So it only splits each object or list into unparsed slices of the text. A slice's
-//! address gives its position, and it is then parsed in the same way.
+//! serde_json does not report the positions of values. So it is only used to split each object or list into slices of
+//! the original text, one for each key and value. The distance between a slice's address in memory and that of the
+//! whole text is its position. Each slice is then parsed in the same way.
 
 use core::fmt;
 use std::borrow::Cow;
@@ -64,6 +65,7 @@ fn read_entries<'a>(text: &'a str, members: RawMembers<'a>, depth: usize) -> Res
     Ok(entries)
 }
 
+/// Decodes a JSON string with its quotes. It is only copied if it has escapes.
 fn string(part: &str) -> Result<Cow<'_, str>, serde_json::Error> {
     if part.contains('\\') {
         return json::read::<String>(part).map(Cow::Owned);

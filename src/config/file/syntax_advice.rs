@@ -9,15 +9,17 @@ use crate::text::cut;
 pub fn explain(text: &str, error: &serde_json::Error) -> Problem {
     let message = error.to_string();
     let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or("");
-    let lines_before = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len);
-    // serde_json counts bytes, so the column may point into a character.
-    let at = cut(text, lines_before.sum::<usize>() + error.column().saturating_sub(1)).len();
+    let line_lengths_before = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len);
+    // Find the error's byte offset. serde_json's column counts bytes and may point into the middle of a character, so
+    // `cut` moves back to that character's start.
+    let at = cut(text, line_lengths_before.sum::<usize>() + error.column().saturating_sub(1)).len();
     let (before, rest) = text.split_at(at);
     let sentence = advice(&message, line, before.trim_end(), rest);
     Problem::placed((error.line().max(1), error.column().max(1)), "", sentence.into())
 }
 
-/// Chooses the advice for serde_json's `message`. `before` and `rest` are the text on either side of the error.
+/// Chooses the advice for serde_json's `message`. `line` is the line with the error. `before` and `rest` are the file's
+/// text on either side of the error.
 fn advice<'a>(message: &'a str, line: &str, before: &str, rest: &str) -> &'a str {
     let is_at_comment = starts_comment(rest) || starts_comment(line.trim_start());
     let follows_digit = before.ends_with(|c: char| c.is_ascii_digit());
@@ -52,11 +54,13 @@ fn advice<'a>(message: &'a str, line: &str, before: &str, rest: &str) -> &'a str
     } else if message.starts_with("expected value") || message.starts_with("expected ident") {
         "expected a value: a string in double quotes, a number, true, false, a list or an object"
     } else {
+        // There is no advice for this error, so use serde_json's own message without its position.
         message.split(" at line ").next().unwrap_or("not JSON")
     }
 }
 
-/// Whether serde_json's `message` is about the content of a string.
+/// Whether serde_json's `message` is about the content of a string. "key must be a string" is not, although it has the
+/// word.
 fn is_inside_string(message: &str) -> bool {
     (message.contains("string") && !message.starts_with("key must")) || message.starts_with("invalid escape")
 }
@@ -65,6 +69,7 @@ fn starts_comment(text: &str) -> bool {
     ["//", "#", "/*"].into_iter().any(|start| text.starts_with(start))
 }
 
+/// Whether `c` is a space outside ASCII, including the zero-width space and the byte order mark.
 fn is_special_space(c: char) -> bool {
     !c.is_ascii() && (c.is_whitespace() || "\u{200b}\u{feff}".contains(c))
 }

@@ -1,4 +1,6 @@
 //! Reads a handler's `apps`, the list of apps for which it runs. Without that key it runs for all apps.
+//!
+//! A *spot* is a value with its place in the file. `report.at` and `reject` report errors, and `report.note` a warning.
 
 use crate::agent::AppConfig;
 use crate::config::report::{Report, quoted};
@@ -13,6 +15,7 @@ pub fn read(
     apps: &[AppConfig],
     mode: Mode,
 ) -> Vec<Box<str>> {
+    // A `serf` handler is only told about members, and has no apps.
     if mode == Mode::Serf {
         return Vec::new();
     }
@@ -41,12 +44,14 @@ pub fn read(
     names
 }
 
-/// Warns if running for all apps is probably a mistake, because there are none or several.
+/// Warns about a handler without `apps` in two cases. If the file has no apps, a handler that publishes addresses never
+/// runs. If it has several, a `sync` handler runs for each, and might write all their addresses to one DNS name.
 fn warn_of_default(report: &mut Report, section: &Section<'_, Handler>, apps: &[AppConfig], mode: Mode) {
     if apps.is_empty() && mode.publishes() {
         report.note(section.at, &section.path, "never runs: there are no apps in this file");
     }
     if apps.len() > 1 && mode == Mode::Sync {
+        // For the example in the message, prefer an app that has checks.
         let example = apps.iter().find(|app| !app.check.always_up).unwrap_or(&apps[0]);
         let text = format!(
             "is not set, so this handler runs for each of the {} apps, with that app's addresses; if \

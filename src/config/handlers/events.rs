@@ -31,11 +31,13 @@ pub fn read(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> 
     filter
 }
 
-/// The events that the list at `spot` names.
+/// The events that the list at `spot` names. `E` is the enum of the mode's events. Reports unknown and repeated names,
+/// and an empty list.
 fn listed_events<E: Named + PartialEq>(report: &mut Report, spot: &Spot<'_>) -> Vec<E> {
     let mut events = Vec::new();
     let items = spot.list(report);
     for spot in items.iter().flatten() {
+        // `word` finds the name's position among the enum's names, or reports it. `at` is the variant at that position.
         match spot.word(report, E::NAMES).map(E::at) {
             Some(event) if events.contains(&event) => report.at(spot, "is the same event again; remove it"),
             Some(event) => events.push(event),

@@ -47,6 +47,7 @@ pub fn read(
     handlers
 }
 
+/// Reads one handler. `schema/handler.md` describes each key.
 fn read_handler(
     report: &mut Report,
     name: &str,
@@ -81,13 +82,15 @@ fn read_handler(
         spacing: section.get(&handler::SPACING, report),
         min_interval: section.get(&handler::MIN_INTERVAL, report),
         resync,
-        // The two halves of a split cluster undo each other's runs. By default one of them repeats its runs less often, to
-        // stay within a provider's limit on writes.
+        // `resync` is how often a run is repeated although nothing has changed. If a cluster splits into equal halves,
+        // each half's runs undo the other's. One half therefore uses this longer interval, to stay within the DNS
+        // provider's limit on writes. A `resync` that the operator has set applies to both halves.
         later_half_resync: if section.is_set(&handler::RESYNC) { resync } else { resync * 3 / 2 },
         remind: section.get(&handler::REMIND, report),
         group: section.get(&handler::GROUP, report),
         after: section.get(&handler::AFTER, report),
         retest: retest(report, section, mode),
+        // `set_secrets` below fills in `env` and `secrets`, from `own_env` and the variables of `env_file`.
         env: Vec::new(),
         env_file: section.get(&handler::ENV_FILE, &mut Report::default()).map(Into::into), // any error is already reported
         own_env: env,
@@ -105,7 +108,7 @@ fn read_handler(
     config
 }
 
-/// Reads `retest`, which a `serf` handler ignores.
+/// Reads `retest`: how often every node tests the handler with a dry run. A `serf` handler ignores the key.
 fn retest(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Option<Duration> {
     if !section.is_set(&handler::RETEST) || mode == Mode::Serf {
         return None;
@@ -113,6 +116,7 @@ fn retest(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Op
     Some(section.get(&handler::RETEST, report).unwrap_or_default())
 }
 
+/// Reads `user`, the account that runs the handler.
 fn user(report: &mut Report, section: &Section<'_, Handler>) -> Option<Box<str>> {
     let user = section.get(&handler::USER, report)?;
     if user.starts_with('-') || !user.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b)) {
@@ -121,8 +125,9 @@ fn user(report: &mut Report, section: &Section<'_, Handler>) -> Option<Box<str>>
     Some(user.into())
 }
 
-/// The default of `parallel`. It is higher for the shipped handlers that call a provider's API, because they take
-/// little memory and mostly wait.
+/// The default of `parallel`, the number of runs that may be under way at once. `run` is the handler's command. The
+/// default is higher for the shipped handlers that call a provider's API, because they take little memory and mostly
+/// wait.
 fn default_parallel(run: &[Box<str>]) -> usize {
     match run.first().and_then(|path| path.rsplit('/').next()) {
         Some("cloudflare" | "desec" | "digitalocean" | "gandi" | "hetzner") => PARALLEL_MAX,
@@ -130,14 +135,15 @@ fn default_parallel(run: &[Box<str>]) -> usize {
     }
 }
 
-/// Records the effective values that the getters of `Section` cannot know.
+/// Adjusts what `check-config --show` prints for the handler, where that differs from the values as they were read.
 fn show(report: &mut Report, config: &Config) {
-    // The values may be secrets.
+    // Show only the variables' names, under a comment key, because their values may be secrets.
     report.show_as("// env", config.env.iter().map(|(name, _)| name.to_string()).collect::<Vec<_>>());
     report.hide(&handler::ENV_FILE);
     if !config.apps.is_empty() {
         report.show_list(&handler::APPS, &config.apps);
     }
+    // `quorum` only matters for a handler that runs on one node and does not publish addresses.
     if !config.place.is_one() || config.mode.publishes() {
         report.hide(&handler::QUORUM);
     }

@@ -12,14 +12,15 @@ use crate::delivery::{EventKind, Mode, Place, Where};
 /// Reads `where` and `quorum`, which say which node runs the handler, and whether that takes a quorum.
 pub fn read(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Place {
     let place = read_where(report, section, mode);
-    let is_off = section.get(&handler::QUORUM, report) == Quorum::Off;
+    // `quorum` only has an effect for an `event` or `serf` handler that runs on one node.
+    let is_quorum_off = section.get(&handler::QUORUM, report) == Quorum::Off;
     if !matches!(mode, Mode::Event | Mode::Serf) {
         let text = "applies only to \"mode\": \"event\" or \"serf\"; other handlers follow \"safety.quorum\"";
         section.field(&handler::QUORUM).reject(report, text);
     } else if place != Place::One {
         let text = "has no effect: each node runs this handler itself, with or without a quorum";
         section.field(&handler::QUORUM).warn(report, text);
-    } else if is_off {
+    } else if is_quorum_off {
         // Without a quorum, each side of a split cluster has its own runner.
         return Place::OnePerSide;
     }
@@ -46,7 +47,8 @@ fn read_where(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -
     }
 }
 
-/// Warns if an alert handler needs a quorum only by default, and would therefore miss the failure that it asks for.
+/// Warns about a handler that would send no alert when one of two servers dies. That happens if it runs on one node and
+/// needs a quorum, as it does by default. An operator who has set `quorum` has made that choice, and gets no warning.
 pub fn warn_of_lost_alerts(
     report: &mut Report,
     section: &Section<'_, Handler>,
@@ -60,8 +62,9 @@ pub fn warn_of_lost_alerts(
     }
 }
 
-/// Whether the survivor of two servers would send no alert. It has no quorum, so it delivers no failures. It does deliver
-/// `no-quorum`, but this handler has asked for failures without asking for that.
+/// Whether a handler with these `events` asks for failures, but would get nothing when one of two servers dies. The
+/// surviving node has no quorum, so it sends neither `node-failed` nor `app-down`. It only sends `no-quorum`, which
+/// this handler does not list.
 fn is_mute_without_quorum(events: &[EventKind]) -> bool {
     let has = |kind| events.contains(&kind);
     (has(EventKind::NodeFailed) || has(EventKind::AppDown)) && !has(EventKind::NoQuorum)

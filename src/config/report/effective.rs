@@ -14,7 +14,8 @@ impl Report {
         self.show_as(key.name(), value);
     }
 
-    /// Like [`Report::show`], for a comment or a name that the operator chose.
+    /// Like [`Report::show`], under a name that is not a declared key. That may be a comment such as `// env`, or a
+    /// name that the operator chose, such as an app's.
     pub fn show_as(&mut self, name: &str, value: impl Into<Value>) {
         if let Some(shown) = &mut self.shown {
             shown.insert(name.into(), value.into());
@@ -41,6 +42,7 @@ impl Report {
 
     /// Runs `read` and returns the values that it shows, instead of recording them.
     pub fn capture<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> (T, Value) {
+        // Set the values so far aside, let `read` fill an empty object, and then put them back.
         let outer = self.shown.as_mut().map(core::mem::take);
         let result = read(self);
         (result, core::mem::replace(&mut self.shown, outer).into())

@@ -12,7 +12,8 @@ use crate::text::passwords;
 /// A mistake is folded if at least this many others are like it.
 const ALIKE_MIN: usize = 2;
 
-/// Prepares problems for display: sorted, folded, limited in number, and without passwords.
+/// Prepares problems for display: sorted, folded, limited in number, and without passwords. `text` is the file's
+/// content.
 pub fn listed(mut found: Vec<ProblemAtOffset>, text: &str) -> Vec<Problem> {
     found.sort_by_key(|found| found.at);
     let mut problems = placed(found, text);
@@ -36,11 +37,13 @@ pub fn placed(found: Vec<ProblemAtOffset>, text: &str) -> Vec<Problem> {
 
 /// Reports a mistake only once if many nodes or sites share it, and says how many others there are.
 pub fn fold(found: &mut Vec<Problem>) {
+    // Each problem that will be listed absorbs the later ones that are like it.
     for index in 0..PROBLEMS_MAX {
         let Some(likeness) = found.get(index).and_then(Likeness::of) else { continue };
         let path = found[index].path.clone();
         let top_key = path.split('.').next().unwrap_or_default();
-        // Within one app or handler, similar problems are separate mistakes, and stay. Within `nodes`, all are folded.
+        // Two similar problems within the same app or handler are separate mistakes, and are not folded. In `nodes`,
+        // similar problems are folded even within one entry.
         let is_alike = |other: &Problem| {
             Likeness::of(other) == Some(likeness)
                 && (top_key == top::NODES.name() || !is_same_entry(&other.path, &path))
@@ -59,9 +62,11 @@ pub fn fold(found: &mut Vec<Problem>) {
 /// What the problems that stem from one mistake have in common.
 #[derive(Clone, Copy, PartialEq)]
 enum Likeness {
-    /// The position in the file. Only the copies that `sites` makes of an app or a handler share one.
+    /// The position in the file. A template is copied for each site, and all copies keep its position. So problems at
+    /// the same position come from the same mistake in the template.
     Position { line: usize, column: usize },
-    /// The hashes of the top-level key, of the message, and of the last key in the path.
+    /// The hashes of the top-level key, of the message, and of the last key in the path. This is for problems in
+    /// `nodes`, and for those without a position. The hash ignores words with digits, such as addresses.
     Wording([u32; 3]),
 }
 
@@ -69,11 +74,11 @@ impl Likeness {
     /// Returns `None` for a problem outside `apps`, `handlers` and `nodes`, which is never folded.
     fn of(problem: &Problem) -> Option<Self> {
         let (top_key, rest) = problem.path.split_once('.')?;
-        let is_repeatable = top_key == top::APPS.name() || top_key == top::HANDLERS.name();
-        if is_repeatable && problem.line > 0 {
+        let may_be_from_template = top_key == top::APPS.name() || top_key == top::HANDLERS.name();
+        if may_be_from_template && problem.line > 0 {
             return Some(Self::Position { line: problem.line, column: problem.column });
         }
-        if !is_repeatable && top_key != top::NODES.name() {
+        if !may_be_from_template && top_key != top::NODES.name() {
             return None;
         }
 

@@ -25,10 +25,12 @@ const PROBLEMS_MAX: usize = 100;
 #[derive(Default)]
 pub struct Report {
     problems: Vec<ProblemAtOffset>,
-    /// The reason why the file is too large. If there is one, no other problem is reported.
+    /// The error that the file exceeds a limit on its size, such as the number of apps. If it is set, no other problem
+    /// is reported.
     refusal: Option<ProblemAtOffset>,
     notes: Vec<ProblemAtOffset>,
-    /// The programs that the file names. Each `text` is a program's path.
+    /// The programs that the file names, for the driver to check. These are no problems: the type is reused for its
+    /// position, and each `text` is a program's path.
     pub programs: Vec<ProblemAtOffset>,
     /// The effective values of the object that is being read. Only `check-config --show` collects them.
     pub shown: Option<Map<String, Value>>,
@@ -100,11 +102,13 @@ impl Report {
         self.refusal.is_some() || self.problems.len() >= PROBLEMS_MAX
     }
 
+    /// Whether there is no error. Warnings do not count.
     pub fn is_good(&self) -> bool {
         self.problems.is_empty() && self.refusal.is_none()
     }
 
-    /// Returns the problems in the order of their places, or else `config` with its notes and programs.
+    /// Ends the reading of the file `text`. If there are errors, returns them in the order of the file. Otherwise
+    /// returns `config`, with the warnings and the programs added.
     pub fn finish(self, text: &str, config: Config) -> Result<Config, Vec<Problem>> {
         if let Some(refusal) = self.refusal {
             return Err(listed(vec![refusal], text));

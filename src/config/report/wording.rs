@@ -16,7 +16,8 @@ impl Report {
         self.must_be(spot, wanted, "");
     }
 
-    /// Like [`Report::wrong_type`], for a value that is written without quotes.
+    /// Like [`Report::wrong_type`], for a key that takes a number or a flag. If the operator has put such a value in
+    /// quotes, the message says to leave them out.
     pub fn wrong_bare_type(&mut self, spot: &Spot<'_>, wanted: &str) {
         let is_bare = |text: &str| units::whole(text).is_some() || matches!(text, "true" | "false");
         let advice = if spot.value.text().is_some_and(is_bare) { "; leave out the quotes" } else { "" };
@@ -37,6 +38,7 @@ impl Report {
         self.must_be(spot, "a list", &advice);
     }
 
+    /// Reports `must be WANTED, not FOUND`, followed by `advice`.
     fn must_be(&mut self, spot: &Spot<'_>, wanted: &str, advice: &str) {
         let found = match &spot.value.kind {
             Kind::Text(text) => quoted(text),
@@ -47,7 +49,8 @@ impl Report {
         self.at(spot, format!("must be {wanted}, not {found}{advice}"));
     }
 
-    /// Reports an unknown name and suggests the most similar known one.
+    /// Reports the unknown name `wrong` at the byte offset `at`. The message is `what`, followed by the most similar
+    /// name in `known` as a suggestion.
     pub fn unknown(&mut self, at: usize, path: &str, what: &str, wrong: &str, known: &[&str]) {
         // The search is expensive, so skip it once the limit of problems is reached.
         let meant = if self.is_full() { None } else { units::nearest(wrong, known.iter().copied()) };
@@ -67,6 +70,7 @@ pub fn quoted(text: &str) -> String {
     format!("\"{}\"", shortened(&passwords::hidden(text)))
 }
 
+/// Cuts the text to [`QUOTED_MAX`] characters, and escapes its control characters.
 fn shortened(text: &str) -> String {
     let escaped = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
     let more = if text.chars().nth(QUOTED_MAX).is_some() { "…" } else { "" };

@@ -1,4 +1,7 @@
 //! The keys of a check. `check.md` describes them.
+//!
+//! Each static declares one key: its name in the file, and the range of its value or length. `.only(…)` limits a key to
+//! some kinds of check. `.inherited()` repeats a key of the app, whose value applies unless the check sets its own.
 
 use core::time::Duration;
 
@@ -39,6 +42,7 @@ pub static BODY_CONTAINS: Setting<Check, Option<Text>> =
 pub static BODY_EQUALS: Setting<Check, Option<Text>> =
     text("body_equals", 0..=BODY_TEXT_MAX, Format::Anything).only(&[CheckKind::Http, CheckKind::Https]);
 
+/// Where an HTTPS check connects to, in place of the default from its URL.
 pub static ADDRESS: Setting<Check, Option<Text>> =
     text("address", 1..=64, Format::CheckAddress).only(&[CheckKind::Https]);
 
@@ -48,18 +52,23 @@ pub static CLIENT_CERT: Setting<Check, Option<Text>> = path("client_cert").only(
 
 pub static ANY_CERTIFICATE: Setting<Check, bool> = flag("any_certificate").only(&[CheckKind::Https]);
 
+/// Whether exit code 1, a Nagios plugin's warning, passes.
 pub static WARN_OK: Setting<Check, bool> = flag("warn_ok").only(&[CheckKind::Exec]);
 
 pub static INTERVAL: Setting<Check, Option<Duration>> = app::INTERVAL.inherited();
 
+/// The shorter interval that applies while the check's state is about to change.
 pub static FASTINTER: Setting<Check, Option<Duration>> = app::FASTINTER.inherited();
 
 pub static TIMEOUT: Setting<Check, Option<Duration>> = app::TIMEOUT.inherited();
 
+/// How many passes in a row make the check up.
 pub static RISE: Setting<Check, Option<u64>> = app::RISE.inherited();
 
+/// How many failures in a row make the check down.
 pub static FALL: Setting<Check, Option<u64>> = app::FALL.inherited();
 
+/// Stands for a check's object in the types of its keys.
 pub struct Check;
 
 impl Object for Check {
@@ -101,8 +110,9 @@ names! {
 }
 
 impl<T> Setting<Check, T> {
-    /// The key is an error in other kinds of check.
+    /// Limits the key to these kinds of check. It is an error in any other kind.
     const fn only(self, kinds: &[CheckKind]) -> Self {
+        // This recurses, because a `const fn` cannot use a `for` loop.
         match kinds {
             [] => self,
             [kind, others @ ..] => self.used_by(*kind as Variant).only(others),

@@ -1,4 +1,6 @@
 //! The keys of `log`. `log.md` describes them.
+//!
+//! Each static declares one key, with its name in the file and any range and default.
 
 use crate::config::key::{Key, ObjectKind};
 use crate::config::setting::{Object, Setting, Size, Text, path, size, word};
@@ -9,8 +11,10 @@ pub static LEVEL: Setting<Log, Level> = word("level", Level::Info.as_str());
 
 pub static FILE: Setting<Log, Option<Text>> = path("file");
 
+/// The size at which the log file is rotated.
 pub static MAX_SIZE: Setting<Log, Size> = size("max_size", 4 * KIB..=GIB).default(MIB);
 
+/// Stands for the `log` object in the types of its keys.
 pub struct Log;
 
 impl Object for Log {

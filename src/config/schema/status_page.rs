@@ -4,10 +4,13 @@ use crate::config::key::{Key, ObjectKind};
 use crate::config::setting::{Object, Setting, Text, Words, path, words};
 use crate::encoding::names::names;
 
+/// The folder into which the page is written. Without it, there is no page.
 pub static FOLDER: Setting<StatusPage, Option<Text>> = path("folder");
 
+/// Whether the page shows the names of the apps, and those of the servers.
 pub static SHOW: Setting<StatusPage, Words<Shown>> = words("show");
 
+/// Stands for the `status_page` object in the types of its keys.
 pub struct StatusPage;
 
 impl Object for StatusPage {

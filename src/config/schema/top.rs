@@ -1,4 +1,8 @@
 //! The keys of the top level. `top.md` describes them.
+//!
+//! Each static declares one key: its name in the file, the range of its value or length, and its default. A *profile*
+//! is a preset for the timing of gossip, and `.in_profile(…)` gives a key another default in one profile. The keys from
+//! `probe_interval` to `reclaim_after` are memberlist's timing parameters.
 
 use core::time::Duration;
 
@@ -70,6 +74,7 @@ pub static PUSH_PULL_INTERVAL: Setting<Top, Duration> = duration("push_pull_inte
     .in_profile(Profile::Lan, secs(30))
     .in_profile(Profile::Local, secs(15));
 
+/// How long a failed member must wait before it may return at a new address.
 pub static RECLAIM_AFTER: Setting<Top, Duration> =
     duration("reclaim_after", secs(0)..=days(365)).default(secs(0));
 
@@ -77,17 +82,21 @@ pub static KEYS_FILE: Setting<Top, Option<Text>> = path("keys_file");
 
 pub static KEYS: Setting<Top, List> = set("keys", 1..=KEYS_MAX, &texts(1..=UNLIMITED, Format::GossipKey));
 
+/// memberlist's label, a prefix of every packet that keeps clusters apart.
 pub static LABEL: Setting<Top, Option<Text>> = text("label", 0..=255, Format::Printable);
 
 pub static PEERS: Setting<Top, Peers> = word("peers", Peers::Serf.as_str());
 
+/// Allows gossip without keys on an address other than loopback.
 pub static INSECURE: Setting<Top, bool> = flag("insecure");
 
+/// The networks from which gossip is accepted.
 pub static ALLOW: Setting<Top, List> = list("allow", 1..=MEMBERS_MAX, &texts(1..=64, Format::Network));
 
 pub static TAGS: Setting<Top, Map> =
     map("tags", UNLIMITED, Format::TagName, &texts(0..=UNLIMITED, Format::Printable));
 
+/// Short names with their DNS names. Each app and handler with `{site}` in its name is copied for each of them.
 pub static SITES: Setting<Top, Map> =
     map("sites", APPS_MAX, Format::SiteName, &texts(1..=1024, Format::DnsNames));
 
@@ -98,12 +107,15 @@ pub static HANDLERS: Setting<Top, Map> =
 
 pub static SAFETY: Setting<Top, Safety> = object("safety");
 
+/// How long a failed member stays in the member list.
 pub static FORGET_AFTER: Setting<Top, Duration> =
     duration("forget_after", secs(1)..=days(3650)).default(hours(72));
 
+/// The default path of the state file.
 pub const STATE_DEFAULT: &str = "/var/lib/picored/state.json";
 pub static STATE: Setting<Top, Text> = path("state").default(STATE_DEFAULT);
 
+/// The default path of the control socket.
 pub const CONTROL_DEFAULT: &str = "/run/picored.sock";
 pub static CONTROL: Setting<Top, Text> = socket_path("control").default(CONTROL_DEFAULT);
 
@@ -111,6 +123,7 @@ pub static STATUS_PAGE: Setting<Top, StatusPage> = object("status_page");
 
 pub static LOG: Setting<Top, Log> = object("log");
 
+/// Stands for the file's outermost object in the types of its keys.
 pub struct Top;
 
 impl Object for Top {
@@ -154,7 +167,8 @@ impl Object for Top {
 }
 
 names! {
-    /// A preset for the timing of gossip. The manual gives the defaults of the first as the common ones.
+    /// A preset for the timing of gossip. `Picored` must come first, because the manual gives the first profile's
+    /// values as each key's default.
     pub enum Profile {
         Picored = "picored",
         Lan = "lan",

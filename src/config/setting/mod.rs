@@ -39,7 +39,9 @@ pub trait Object {
 pub struct Text;
 /// A number of bytes, such as `"1MiB"`.
 pub struct Size;
+/// A share such as `"50%"`.
 pub struct Percentage;
+/// A list, whose elements the caller reads one by one.
 pub struct List;
 /// A list of the words of the enum `W`.
 pub struct Words<W>(PhantomData<W>);
@@ -59,7 +61,8 @@ impl<O, T> Setting<O, T> {
         Self { key, types: PhantomData }
     }
 
-    /// Sets what applies if the file lacks the key. That may change the type that is read.
+    /// Sets what applies if the file lacks the key. The result may have another value type `U`. For example, a default
+    /// turns `Option<Duration>` into `Duration`.
     const fn if_unset<U>(mut self, unset: Unset) -> Setting<O, U> {
         self.key.unset = unset;
         Setting::of(self.key)
@@ -74,6 +77,7 @@ impl<O, T> Deref for Setting<O, T> {
     }
 }
 
+/// Converts a number to the 32 bits in which a key stores it.
 const fn narrow(number: u64) -> u32 {
     assert!(number <= u32::MAX as u64, "a key stores this number in 32 bits");
     number as u32

@@ -60,7 +60,8 @@ impl<O, T> Setting<O, T> {
         Setting::of(self.key)
     }
 
-    /// The same key in another kind of object, without the default.
+    /// The same key in an inner object, such as a check, without the default. If the inner object does not set it, the
+    /// code that reads it uses the outer object's value.
     pub(in crate::config) const fn inherited<Other>(&self) -> Setting<Other, Option<T>> {
         self.repeated().if_unset(Unset::NoDefault)
     }
@@ -71,7 +72,8 @@ impl<O, T> Setting<O, T> {
         self
     }
 
-    /// Changes the default of one variant to a number, to milliseconds, or to the position of a word.
+    /// Gives one variant its own default. Depending on the key's type, `value` is a number, a duration in milliseconds,
+    /// or the position of a word.
     pub(in crate::config) const fn variant_default(mut self, variant: Variant, value: u64) -> Self {
         match &mut self.key.unset {
             Unset::Number(numbers) => numbers[variant] = in_range(&self.key.of, value),
@@ -81,6 +83,7 @@ impl<O, T> Setting<O, T> {
         self
     }
 
+    /// Gives all variants the same default.
     const fn number_default<U>(self, value: u64) -> Setting<O, U> {
         let value = in_range(&self.key.of, value);
         self.if_unset(Unset::Number([value; VARIANTS_MAX]))
@@ -105,6 +108,7 @@ const fn are_equal(left: &[u8], right: &[u8]) -> bool {
     }
 }
 
+/// Returns `default` in 32 bits, after checking that it is within the range of the type `of`.
 const fn in_range(of: &Type, default: u64) -> u32 {
     assert!(of.range().contains(default), "the default is out of range");
     narrow(default)

@@ -1,4 +1,5 @@
-//! A child tells the daemon which servers DNS answers with, for each app that has read-only standbys.
+//! The message in which a child tells the daemon which servers are in DNS. The child looks that up for each app that
+//! has read-only standbys.
 //!
 //! Each app has one line: its name, and then the servers' names, with a tab before each.
 

@@ -1,6 +1,7 @@
 //! The daemon tells a child which marks to set for the web server.
 //!
-//! Each app has up to three lines, with tabs between the fields:
+//! Each app has up to three lines, with tabs between the fields. The first is always there, and [`SiteMarks`] explains
+//! its fields. The other two are only there if they apply:
 //!
 //! ```text
 //! APP  MARK  PLACES  TAKER...
@@ -22,8 +23,8 @@ pub struct SiteMarks<'a> {
     pub app: &'a str,
     /// Whether the web server serves its visitors itself or hands them over, and whether it accepts those of other servers.
     pub mark: Mark,
-    /// The number of servers that may get the visitors. The child chooses that many of the first `takers` that the web server
-    /// is set up to reach.
+    /// How many other servers may get the visitors. The child goes through `takers` in order, skips those that the web
+    /// server is not set up to reach, and stops when it has this many.
     pub places: usize,
     /// The servers that could take the visitors, the best first. Their names are escaped when they are written.
     pub takers: Vec<&'a str>,
@@ -71,6 +72,7 @@ impl<'a> MarksMessage<'a> {
         self.0.lines().filter_map(|line| line.strip_suffix(PRIMARY))
     }
 
+    /// Parses an app's first line, and adds what its other lines say. Returns `None` for any other line.
     fn read_site(self, line: &'a str) -> Option<SiteMarks<'a>> {
         let mut fields = line.split('\t');
         let app = fields.next()?;

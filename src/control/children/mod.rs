@@ -1,6 +1,7 @@
 //! The messages between the daemon and its children. Each file has one message with its writer and its reader.
 //!
-//! They are lines with tabs, because a reader for JSON would take the daemon's memory. Released versions write the same bytes.
+//! The messages are lines with tabs between their fields, because the code to parse JSON for them would take more of
+//! the daemon's memory. Released versions use the same formats, so these must not change.
 
 pub mod look_up;
 pub mod marks;

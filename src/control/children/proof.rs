@@ -1,6 +1,8 @@
-//! A child tells the daemon what its test of the hand-over has found.
+//! The message in which a child tells the daemon the result of its test of the hand-over. That result is the *proof*.
 //!
-//! Each app has one or two lines, with tabs between the fields. The third kind of line follows them, and its first field is empty:
+//! The fields of a line are separated by tabs. Each app has a line of the first kind below, and perhaps one of the
+//! second ([`SiteProof`]). After all apps comes a line of the third kind for each [`FailingServer`]. Its first field is
+//! empty.
 //!
 //! ```text
 //! APP  PROTECTION  [worked]
@@ -42,8 +44,8 @@ impl SiteProof<'_> {
     }
 }
 
-/// A server that makes this server's certificate renewals fail. The CA may ask it for this server's challenge, and it does
-/// not relay that request.
+/// Another server that makes this server's certificate renewals fail. The CA may send its challenge for this server's
+/// certificate to that server, which does not relay it here.
 #[derive(Debug, PartialEq)]
 pub struct FailingServer<'a> {
     pub name: &'a str,

@@ -1,6 +1,9 @@
 //! The short replies to commands that change something, such as `reload`, `maint` and `promote`.
 //!
 //! Any request can be answered with [`Refused`], and most commands succeed with [`Done`].
+//!
+//! `requires` lists the fields without which a line is not read as that reply. Any other missing field gets its
+//! default.
 
 use super::replies;
 use crate::control::word::Word;
@@ -24,19 +27,21 @@ replies! {
         pub changed: Vec<String>,
         /// Keys of the file whose new values take effect at a restart.
         pub at_restart: Vec<String>,
+        /// The warnings about the file that are new since it was last read.
         pub notes: Vec<String>,
     }
 
-    /// The reply to `keep-turn`.
+    /// The reply to `keep-turn`, with which `maint run` tells the daemon regularly that its turn goes on.
     pub struct TurnKept {
-        /// Set if the server is still out for this `maint run`.
+        /// Set if this `maint run` still has the turn, so that the server is still out.
         pub is_held: bool,
-        /// Why the server's sites cannot do without it now, if that is so.
+        /// Set if a site needs this server now. The text says why.
         pub needed: Option<String>,
     }
 
     /// The reply to `take-turn` while the node has to wait.
     pub struct NotYet {
+        /// What the node waits for.
         pub waiting: String,
     }
 
@@ -46,12 +51,13 @@ replies! {
         pub has_settled: bool,
         /// What this server can do now as a primary or a standby, such as `ok`, `frozen` or `no-data`.
         pub stage: Word<Stage>,
-        /// The server that `prefer` names first.
+        /// The server that the configuration names as the primary: the first in the app's setting `prefer`.
         pub named: String,
+        /// The server that is the primary now, if one is known.
         pub primary: Option<String>,
         /// Set if the primary takes writes, as far as this node knows.
         pub has_writes: bool,
-        /// Set if a change of `prefer` has asked for this server's promotion, which is still to come.
+        /// Set if the configuration has changed to name this server as the primary, and its promotion is still to come.
         pub is_called: bool,
         /// On the primary: how often it has stopped its writes for a promotion.
         pub freezes: u64,
@@ -71,6 +77,7 @@ replies! {
 }
 
 impl Reloaded {
+    /// The reply as lines of text for the operator.
     pub fn sentences(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if !self.changed.is_empty() {

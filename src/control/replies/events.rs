@@ -1,12 +1,15 @@
 //! The reply to `events`: a line with their number, and then one line for each event of the daemon's log.
+//!
+//! `requires` lists the fields without which a line is not read as that struct.
 
 use super::replies;
 use crate::control::word::Word;
 use crate::encoding::names::names;
 
 replies! {
-    /// First line of the reply to `events`; that many event lines follow ([`EventLine`]), and more when following.
+    /// The first line of the reply to `events`.
     pub struct Events requires events {
+        /// The number of [`EventLine`]s that follow. With `--follow`, further lines come as new events happen.
         pub events: usize,
     }
 

@@ -1,4 +1,7 @@
 //! The replies about handlers: their rows in `status`, and the results of `sync` and `test-handler`.
+//!
+//! A handler's *mode* says what it is for. `sync` and `picored1` handlers publish addresses, and a `fence` handler
+//! makes its own server refuse visitors.
 
 use super::replies;
 use crate::control::word::Word;
@@ -10,7 +13,9 @@ replies! {
         pub name: String,
         pub app: Option<String>,
         pub mode: Word<Mode>,
+        /// Which nodes run the handler: `one`, `all` or `self`. The field's name in JSON is `where`.
         pub place as "where": Word<Where>,
+        /// What the handler is doing, such as `idle`, `running` or `backoff`.
         pub phase: Word<Phase>,
         /// Why the handler is waiting, if it is.
         pub waits: Option<String>,
@@ -26,15 +31,17 @@ replies! {
         /// Set if the handler does not run here again until a reload.
         pub gave_up: bool,
         pub last_run: Option<LastRun>,
-        /// What the handler last said it changed, on whichever node, or why it fails.
+        /// What the handler printed in its last run on any node: what it has changed, or why it has failed.
         pub said: Option<String>,
-        /// What the handler has confirmed. Only a `fence` handler has this field.
+        /// Whether the server's door is `open` or `closed`, as the handler has confirmed. Only a `fence` handler has
+        /// this field.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub door: Option<Word<Door>>,
     }
 
     /// The handler's latest run on this node.
     pub struct LastRun {
+        /// When the run started, in seconds since 1970.
         pub started: u64,
         pub started_secs_ago: u64,
         /// `null` while it runs.
@@ -59,13 +66,14 @@ replies! {
         pub app: String,
         /// The desired set. It is `null` while unknown, and no handler runs then.
         pub publish: Option<Vec<String>>,
-        /// The difference from the published set.
+        /// The addresses that are desired, but not published.
         pub add: Vec<String>,
+        /// The addresses that are published, but not desired.
         pub remove: Vec<String>,
-        /// Set if the published set is unknown, so that the run removes all other addresses. It lists the absent servers
-        /// whose addresses may be among them.
+        /// Set if the published set is unknown. The run then removes every address that is not desired, whatever DNS
+        /// has. The list names the absent servers whose addresses it may remove in that way.
         pub removes_unknown: Option<Vec<String>>,
-        /// What the handler last said it changed, on whichever node, or why it fails.
+        /// What the handler printed in its last run on any node: what it has changed, or why it has failed.
         pub said: Option<String>,
         /// The safety rule that changed the desired set.
         pub guard: Option<String>,
@@ -73,7 +81,7 @@ replies! {
         pub runner: Option<String>,
         /// Whether this node runs the handler.
         pub here: bool,
-        /// A description of the action.
+        /// What `sync` does for this job, in words for the operator.
         pub text: String,
     }
 
@@ -82,7 +90,7 @@ replies! {
         pub handler: String,
         pub argv: Vec<String>,
         pub user: Option<String>,
-        /// Names and values; those of `env_file` are masked.
+        /// The handler's environment variables, as names and values. The values from `env_file` are masked.
         pub env: Vec<(String, String)>,
         pub stdin: String,
         pub output: String,

@@ -1,4 +1,6 @@
 //! The replies about the cluster's members: those to `members`, `ping-members` and `join`.
+//!
+//! `requires` names a field without which a line is not read as that struct. `as` gives a field another name in JSON.
 
 use super::replies;
 use crate::check::AppState;
@@ -17,16 +19,20 @@ replies! {
         pub name: String,
         pub address: String,
         pub state: Word<State>,
-        /// Seconds since 1970.
+        /// When the member got this state, in seconds since 1970.
         pub since: u64,
+        /// How many seconds ago the member got this state.
         pub since_secs: u64,
+        /// A counter that orders the gossip about the member. The member raises it when its tags change, and to deny
+        /// that it has failed.
         pub incarnation: u32,
         pub apps: Vec<MemberApp>,
         /// The member's picored version, or `null` if it runs other software.
         pub version: Option<String>,
         /// Set if UDP to or from the member is blocked, so that only TCP or other members reach it.
         pub udp_blocked: bool,
-        /// Maintenance that other nodes have set for this member. It applies while they run.
+        /// Maintenance that operators have set for this member from other nodes. Each entry applies as long as that
+        /// other node runs.
         pub maint: Vec<MaintElsewhere>,
         /// Set for the node that sends this reply.
         pub is_self as "self": bool,
@@ -46,16 +52,18 @@ replies! {
     pub struct MemberApp {
         pub name: String,
         pub state: Word<AppState>,
+        /// Set if an operator has forced this state.
         pub forced: bool,
     }
 
-    /// The first line of the reply to `ping-members` and `join`. `count` lines of [`Pinged`] or [`Joined`]
-    /// follow. A refusal ends them early if the request times out.
+    /// The first line of the reply to `ping-members` and `join`. `count` lines of [`Pinged`] or [`Joined`] follow. If
+    /// the request times out, an error line comes in place of the remaining ones.
     pub struct Trying requires count {
         pub count: usize,
     }
 
-    /// The ping results for one member. Each path has a round-trip time or a reason for its failure.
+    /// The ping results for one member. It is pinged in three ways: over UDP, indirectly through other members, and
+    /// over TCP. For each way, `…_ms` is the round-trip time, or `…_why` says why the ping has failed.
     pub struct Pinged {
         pub node: String,
         pub address: String,
@@ -82,8 +90,10 @@ replies! {
         /// The address or host name, with its port.
         pub target: String,
         pub joined: bool,
+        /// Why the join has failed.
         pub why: Option<String>,
     }
 }
 
+/// The state that is reported for a node which is no longer in the member list.
 pub const FORGOTTEN: Word<State> = Word::other("forgotten");

@@ -23,6 +23,7 @@ replies! {
         pub node: String,
         pub cluster: String,
         pub version: String,
+        /// This node's gossip address.
         pub address: String,
         /// This node's configured addresses that no longer lead to it.
         pub lost_addresses: Vec<String>,
@@ -36,6 +37,7 @@ replies! {
         pub quorum: Option<Quorum>,
         /// How many witnesses respond, such as `2/3`. It is `null` if none are configured.
         pub witness: Option<String>,
+        /// The first number of `witness`, for programs.
         pub witnesses_answering: Option<u64>,
         /// The active overrides that were set on this node.
         pub overrides: Vec<Override>,
@@ -48,10 +50,14 @@ replies! {
         pub handlers: Vec<Handler>,
         /// The daemon's resident memory, or 0 while that is unknown.
         pub rss_kib: u64,
+        /// The number of the daemon's open file descriptors.
         pub descriptors: u32,
+        /// How late the event loop has woken up.
         pub loop_late: Late,
         /// How much this node doubts its own network (Lifeguard's local health), from 0 (well) to 7.
         pub health_score: u32,
+        /// The counter that orders the gossip about this node. The node raises it when its tags change, and to deny
+        /// that it has failed.
         pub incarnation: u32,
         /// The network's counters. They are sent only with `verbose`.
         pub counters: Option<Counters>,
@@ -65,10 +71,12 @@ replies! {
         pub apps: Vec<String>,
         /// The apps for which a handler has published it.
         pub published: Vec<String>,
-        /// Whether the server could run the shared handlers that publish addresses. It is `null` if there are none.
+        /// Whether the server could become the runner of the shared handlers that publish addresses. It is `null` if
+        /// there are no such handlers.
         pub takes_over: Option<bool>,
-        /// Set if all shared handlers that publish addresses have `retest`. They are then tested regularly, so that a wrong
-        /// key for the DNS provider would be noticed.
+        /// Set if all shared handlers that publish addresses have the setting `retest`. Every node then tests them
+        /// regularly with a dry run, so that a wrong key for the DNS provider would be noticed. The field's name in
+        /// JSON is `retested`.
         pub is_retested as "retested": bool,
         /// Why the server could not run the shared handlers that publish addresses.
         pub obstacle: Option<String>,
@@ -93,8 +101,9 @@ replies! {
         pub state: Word<AppState>,
         /// The time until the override expires, if it does.
         pub for_secs: Option<u64>,
-        /// Seconds since 1970.
+        /// When the override was set, in seconds since 1970.
         pub since: u64,
+        /// How many seconds ago the override was set.
         pub since_secs: u64,
         /// The operator who has set the override, in the format of [`crate::control::by`].
         pub by: String,
@@ -132,17 +141,21 @@ replies! {
         pub packets_out: u64,
         pub bytes_in: u64,
         pub bytes_out: u64,
+        /// The number of incoming TCP connections, or *streams*.
         pub streams_in: u64,
         pub streams_out: u64,
         pub send_errors: u64,
         /// Invalid packets and streams, by kind.
         pub bad: SortedMap<String, u64>,
+        /// What was dropped because its source is not in the setting `allow`.
         pub not_allowed: u64,
+        /// What was refused because a limit was reached, such as that on streams or on members.
         pub refused: u64,
     }
 }
 
 impl MemberCounts {
+    /// Each state with its number of members.
     pub fn by_state(&self) -> [(State, usize); 4] {
         let Self { alive, suspect, failed, left, .. } = *self;
         [(State::Alive, alive), (State::Suspect, suspect), (State::Dead, failed), (State::Left, left)]

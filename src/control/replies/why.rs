@@ -32,9 +32,11 @@ replies! {
         pub addresses: Vec<WhyAddress>,
         /// Set if this node does not serve the app.
         pub not_served: bool,
-        /// The answer of `picored holds`. Older versions have none.
+        /// The answer of the command `picored holds`: whether this server is published for the app, and this node may
+        /// act. Older versions send none.
         pub holds: Option<bool>,
-        /// The app's primary. It is set only with `publish_max` 1, and once this node has settled.
+        /// The app's primary. Only an app with `"publish_max": 1` has one. It is `null` while this node still waits for
+        /// its peers after its start.
         pub primary: Option<String>,
         pub jobs: Vec<WhyJob>,
         /// The state of the app on all servers together. Older versions send none.
@@ -56,6 +58,7 @@ replies! {
         pub strain: Option<Word<Strain>>,
         /// The facts in `why`, as fixed words for programs.
         pub flags: Vec<Word<Flag>>,
+        /// The explanation, as a sentence.
         pub why: String,
     }
 
@@ -63,11 +66,13 @@ replies! {
     pub struct WhyJob {
         pub handler: String,
         pub runner: Option<String>,
+        /// What the job is doing, such as `idle` or `running`.
         pub phase: Word<Phase>,
+        /// Why the job is waiting, if it is.
         pub waits: Option<String>,
-        /// What the handler last said it changed, on whichever node, or why it fails.
+        /// What the handler printed in its last run on any node: what it has changed, or why it has failed.
         pub said: Option<String>,
-        /// Each node's name and its tag for this job.
+        /// Each node's name, and the tag in which it announces its last run of this job.
         pub records: Vec<(String, String)>,
     }
 }
@@ -75,8 +80,10 @@ replies! {
 names! {
     /// What keeps a node from making changes.
     pub enum Block {
+        /// The quorum is definitely lost.
         NoQuorum = "no-quorum",
-        /// A delay, a suspicion or a probe is not over yet.
+        /// It is still open whether this node has a quorum. It waits for a delay to end, for a suspect to answer or
+        /// fail, or for a probe.
         PendingQuorum = "pending-quorum",
         /// This node's own event loop has just stalled, so its view of the others may be out of date.
         Stall = "stall",
@@ -89,6 +96,8 @@ impl From<&Reason> for Block {
         match reason {
             Reason::Stalled => Self::Stall,
             _ if reason.is_no_quorum() => Self::NoQuorum,
+            // `is_quorum` is true for every reason that comes from the quorum or witness rule. The definite ones are
+            // handled above.
             _ if reason.is_quorum() => Self::PendingQuorum,
             _ => Self::Other,
         }
@@ -104,7 +113,7 @@ names! {
         Unreachable = "unreachable",
         /// Gossip does not reach its server, but the app answers at the public address.
         Serves = "serves",
-        /// Its server does not run, and a running node has the address now.
+        /// Its server does not run, and the address now belongs to another node that does.
         Reassigned = "reassigned",
         /// Its server is kept in reserve, or its state as a primary or standby keeps it out of DNS.
         Backup = "backup",

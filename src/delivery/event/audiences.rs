@@ -1,8 +1,9 @@
-//! Keeps the open outages once for each *audience*, which is a kind of `event` handler.
+//! Keeps a separate list of the current outages for each of the two *audiences* of `event` handlers: people and
+//! scripts.
 //!
-//! Handlers with `group` write to *people*. They should hear nothing of a turn of `maint run` that goes well. Handlers
-//! without `group` are *scripts* that act on each event, and get a turn as ordinary maintenance. So the two can
-//! disagree on what is an outage, and each needs its own list.
+//! A handler with the setting `group` collects events into messages for *people*. They should hear nothing about a turn
+//! of `maint run` that goes well. A handler without `group` is a *script* that acts on each event, and sees such a turn
+//! as ordinary maintenance. So the two audiences can disagree on what is an outage, and each needs its own list.
 
 use super::outages::{Audience, Outages};
 use crate::delivery::inputs::config::{Config, Mode};
@@ -35,7 +36,8 @@ impl Audiences {
         }
     }
 
-    /// Loads the outages from the state file. If it has only one list, both audiences get that list.
+    /// Loads the outages from the state file, whose lists `main` and `second` are those of the fields. If the file has
+    /// only one list, both audiences get that list.
     pub fn restore(&mut self, main: &[SavedEvent], second: Option<&[SavedEvent]>) {
         for outages in self.iter_mut() {
             let own = if outages.audience == Audience::People { second } else { None };
@@ -43,14 +45,16 @@ impl Audiences {
         }
     }
 
-    /// Tells all audiences the state of something that only this node knows, such as its quorum. `why` is the cause in
-    /// words, and `key` identifies it.
+    /// Tells all audiences the state of something that only this node knows, such as its quorum. `kind` is the event
+    /// that describes the state, and `why` is its cause in words. `key` identifies the cause, so that a new cause can
+    /// be told from a new wording. It may be empty.
     pub fn set_own(&mut self, kind: EventKind, app: Option<&str>, why: &str, key: &str) {
         for outages in self.iter_mut() {
             outages.set_own(kind, app, why, key);
         }
     }
 
+    /// The list for `audience`. If there is only one list, it is returned for either audience.
     pub fn of(&self, audience: Audience) -> &Outages {
         self.second.as_ref().filter(|second| second.audience == audience).unwrap_or(&self.main)
     }

@@ -3,6 +3,8 @@
 //! They come from the *backlog*, the queue of unsent events. The *log* has the last event that was sent about each
 //! *subject*, such as an app on a node. An *alarm* begins an outage, and a *recovery* ends it. If a server has returned
 //! while its alarm waited, that alarm is *over*, and the message can say "was down" instead of "is down".
+//!
+//! A handler *wants* the events that it has subscribed to. The others in a batch only go into the log.
 
 use super::backlog::{Backlog, Due, Queued};
 use super::filter;
@@ -34,6 +36,7 @@ pub struct Item {
 }
 
 impl Batch {
+    /// Collects the events at these `positions` in the backlog. There must be at least one.
     pub fn new(
         config: &Config,
         backlog: &Backlog,
@@ -45,6 +48,7 @@ impl Batch {
         Self { items: items.collect(), attempt: backlog.entry(positions[0]).attempts.saturating_add(1) }
     }
 
+    /// A batch with one made-up event, for testing a handler.
     pub fn for_test(event: Occurrence) -> Self {
         let item = Item { event, position: 0, seen: Instant::ZERO, is_over: false, is_wanted: true };
         Self { items: vec![item], attempt: 1 }
@@ -63,10 +67,12 @@ impl Batch {
         self.wanted().filter(|item| !item.is_over)
     }
 
+    /// Whether the handler wants any of the events.
     pub fn is_wanted(&self) -> bool {
         self.wanted().next().is_some()
     }
 
+    /// Whether all events are *local*: raised only by the node that they are about, like the loss of its quorum.
     pub fn is_local(&self) -> bool {
         self.events().all(|event| event.kind.is_local())
     }
@@ -75,14 +81,18 @@ impl Batch {
 impl Item {
     fn new(config: &Config, backlog: &Backlog, log: &AlertLog, outages: &Outages, position: usize) -> Self {
         let queued = backlog.entry(position);
+        // The queued events of the same subject: the one before this event, and the one that ends its state.
         let previous = backlog.previous(position);
         let ending = backlog.ending(position);
 
         let mut event = match (queued.event.is_alarm(), queued.due) {
+            // An ordinary alarm, and not for example a reminder, whose outage still lasts.
             (true, Due::UnlessSent) if ending.is_none() => with_latest_cause(&queued.event, outages),
+            // A recovery whose alarm is not in the backlog, and may have been sent by another node.
             (false, _) if previous.is_none() => with_whole_outage(queued, log),
             _ => queued.event.clone(),
         };
+        // If the outage is already over, add the time of its end.
         if let (Some(ending), Some(outage)) = (ending, &mut event.outage) {
             outage.ended.get_or_insert(ending.seen_unix);
         }
@@ -101,7 +111,8 @@ impl Item {
 fn is_wanted(config: &Config, log: &AlertLog, queued: &Queued, previous: Option<&Occurrence>) -> bool {
     let event = &queued.event;
 
-    // An operator who puts a failed server into maintenance acknowledges its alarm, and needs no message about that.
+    // An operator who puts a failed server into maintenance knows of its alarm. The same event then comes again, marked
+    // as *planned*, and needs no second message.
     let known = previous.or(log.last_about(event).map(|alert| &alert.event));
     if event.is_planned() && known.is_some_and(|known| known.kind == event.kind && !known.is_planned()) {
         return false;
@@ -111,6 +122,7 @@ fn is_wanted(config: &Config, log: &AlertLog, queued: &Queued, previous: Option<
         Some(previous) => previous.is_alarm(),
         None => log.open_alarms(event).next().is_some(),
     };
+    // A recovery that closes an alarm has its own, wider filter. So has one that must be sent whatever the log says.
     if !event.is_alarm() && (follows_an_alarm || queued.due == Due::Always) {
         filter::wants_recovery(config, event.kind)
     } else {
@@ -118,7 +130,8 @@ fn is_wanted(config: &Config, log: &AlertLog, queued: &Queued, previous: Option<
     }
 }
 
-/// The alarm with its current cause, because more handlers may have failed while it waited.
+/// The alarm with its current cause, which may have changed while it waited. For example, an alarm about failing
+/// handlers may have to name more of them by now. `key` identifies the cause, and must be the same.
 fn with_latest_cause(alarm: &Occurrence, outages: &Outages) -> Occurrence {
     match outages.alarm_about(alarm) {
         Some(latest) if !alarm.key().is_empty() && latest.key() == alarm.key() => latest.clone(),
@@ -131,6 +144,7 @@ fn with_latest_cause(alarm: &Occurrence, outages: &Outages) -> Occurrence {
 fn with_whole_outage(recovery: &Queued, log: &AlertLog) -> Occurrence {
     let mut event = recovery.event.clone();
 
+    // `whole` is the outage as the sent alarm describes it, ended by this recovery. Use it if it began earlier.
     if let Some(sent) = log.open_alarms(&recovery.event).next()
         && sent.event.has_subject_of(&event)
         && let Some(whole) = sent.event.ended(recovery.seen_unix)

@@ -3,6 +3,8 @@
 //! With `group` at 30 s, a failure at 12:00:00 is reported at 12:00:30, together with all that has happened since. The
 //! message waits some more if DNS is about to *follow* the change, so that it can say "par1 is down and was removed". Only
 //! `site-down` skips these waits. The *batch* has the events so far, and the *log* what was sent before.
+//!
+//! An *alarm* is an event that begins an outage. `publication` tells what the DNS handlers have published so far.
 
 use core::time::Duration;
 
@@ -24,12 +26,12 @@ const ALARM_WAIT_MAX: Duration = Duration::from_secs(90);
 /// its checks and `hold_up`.
 pub(super) const RECOVERY_WAIT_MAX: Duration = Duration::from_secs(180);
 
-/// How much longer than `group` a message about the handlers of many apps waits. That covers their longest backoff, and
-/// a round of dry runs.
+/// How much longer than `group` a message waits if there are many apps, and it is only about their handlers. In that
+/// time each failed handler has been retried, and the periodic dry runs have reached every handler.
 const HANDLERS_WAIT: Duration = Duration::from_secs(360);
 
-/// How long a further `site-down` waits for others. Sites on the same servers fail within one round of checks. The
-/// first is reported at once, and the others together.
+/// The first `site-down` is sent at once. Another one that follows within this time waits this long, to be sent
+/// together with any further ones. Sites on the same servers usually fail within one interval of their checks.
 const MORE_SITES_WAIT: Duration = Duration::from_secs(15);
 
 /// The past moments that decide when the next message may go.
@@ -49,6 +51,7 @@ impl EventQueue {
         publication: Publication<'_>,
         batch: &Batch,
     ) -> Option<Instant> {
+        // Events are collected for `window`, from the time `opened`.
         let window = config.group?;
         let mut opened = self.times.ready_since?;
 
@@ -65,18 +68,23 @@ impl EventQueue {
             let Some(news) = news else {
                 return Some(opened + window + HANDLERS_WAIT);
             };
+            // The other news gets a full window of its own.
             opened = opened.max(news.seen);
         }
 
         Some(opened + window + wait_for_outcome(config, publication, batch))
     }
 
-    /// Whether `event` is about failing handlers, or says that DNS has followed while other sites still wait for that.
+    /// Whether `event` is only about the DNS handlers. That is so if it says that a handler or its periodic dry run
+    /// (`retest`) fails or works again. It is also so for a *follow-up*, while other follow-ups are still to come. A
+    /// follow-up repeats a sent event, to say that DNS has followed it by now.
     fn is_about_handlers(&self, config: &Config, publication: Publication<'_>, event: &Occurrence) -> bool {
         if matches!(event.kind.topic(), EventKind::HandlerFailing | EventKind::RetestFailing) {
             return true;
         }
-        self.log.has_sent(event)
+        let is_follow_up = self.log.has_sent(event);
+        // `lags` says that DNS has not followed that other alert yet.
+        is_follow_up
             && self.log.iter().any(|alert| alert.needs_follow_up && publication.lags(config, &alert.event))
     }
 }
@@ -97,9 +105,11 @@ fn wait_for_outcome(config: &Config, publication: Publication<'_>, batch: &Batch
     }
 }
 
-/// Whether a server has gone down or returned while another one of its site is starting to fail too.
+/// Whether `event` may be the start of an overload: a server has gone down or returned, and another server of its site
+/// has come under strain. It is false if the site already counts as overloaded.
 fn may_begin_overload(world: &World<'_>, event: &Occurrence) -> bool {
     let Some(app) = world.app(event.app_name()) else { return false };
+    // The site's other servers that are up, and in which no node has found a fault (`is_fit`).
     let mut others =
         app.instances.iter().filter(|server| server.node != event.node && app.status(server).is_fit);
 

@@ -1,9 +1,12 @@
-//! Enters the run of an `event` handler into the *log*, which has the last alert about each subject.
+//! Enters the run of an `event` handler into the *log*, which has the last alert about each *subject*, such as an app
+//! on a node.
 //!
-//! A run's events, its *batch*, enter the log as *unconfirmed* when the run starts, because even a run that fails may have
-//! delivered its message. A success confirms them, by giving the run a hash, and removes them from the *backlog* of unsent
-//! events. After a failure they stay queued. A `Record` lists each node's last run. A *local* event is one that only this
-//! node knows of, such as the loss of its quorum.
+//! A run's events are its *batch*. They enter the log as *unconfirmed* when the run starts, because even a run that
+//! fails may have delivered its message. A run's entry has a number, and gets a hash when the run succeeds. That
+//! confirms its events, which then leave the *backlog* of unsent events. After a failure they stay in the backlog.
+//!
+//! A `Record` lists each node's last run, and `replica` is this node's version of it. A *local* event is one that only
+//! this node knows of, such as the loss of its quorum.
 
 use super::EventQueue;
 use super::batch::Batch;
@@ -23,6 +26,7 @@ pub(super) struct InFlight {
     known_runs: Record,
 }
 
+/// One event of the run that is under way.
 struct OutgoingAlert {
     alert: SentAlert,
     /// A later event had already replaced the alert when the run started.
@@ -41,11 +45,14 @@ impl InFlight {
 }
 
 impl EventQueue {
+    /// Logs the events of a run that starts, as unconfirmed. `publication` tells what is in DNS.
     pub(super) fn log_attempt(&mut self, config: &Config, publication: Publication<'_>, batch: &Batch) {
         let run = self.add_run();
         let mut alerts = Vec::new();
 
         for item in &batch.items {
+            // A message for people (the setting `group`) says whether DNS has been updated. If DNS still `lags` behind
+            // the event, a follow-up message is due once it has caught up.
             let mentions_dns = config.group.is_some() && item.is_wanted && !item.is_over;
             let alert = SentAlert {
                 event: item.event.clone(),
@@ -61,17 +68,21 @@ impl EventQueue {
         self.in_flight = Some(InFlight { alerts, known_runs: self.replica.record.clone() });
     }
 
+    /// Confirms the events of the run that has succeeded, and removes them from the backlog.
     pub(super) fn log_success(&mut self) {
         let Some(InFlight { alerts, known_runs }) = self.in_flight.take() else { return };
         self.backlog.remove_in_flight();
+        // The time for collecting the next message starts afresh.
         self.times.ready_since = None;
 
         let Some(OutgoingAlert { alert: last, .. }) = alerts.last() else { return };
+        // The hash is that of the run's last event. Old versions use it to find that event in their own queues.
         let confirmed = RunEntry { hash: Some(event_hash(&last.event, last.event.incarnation)), ..last.run };
         self.replica.record.add_run(&last.sender, confirmed);
 
         for OutgoingAlert { mut alert, is_over } in alerts {
-            // After "it was down", a recipient may take the alarm for open or closed, so it stays unconfirmed.
+            // An alarm that was already over was worded as "it was down". A recipient may take that for an open alarm
+            // or a closed one, so the log leaves it unconfirmed.
             if !is_over {
                 alert.run = confirmed;
             }
@@ -79,12 +90,14 @@ impl EventQueue {
         }
     }
 
+    /// Returns the events of the failed run to the backlog.
     pub(super) fn log_failure(&mut self, now: Instant, config: &Config) {
         let Some(InFlight { alerts, .. }) = self.in_flight.take() else { return };
         self.backlog.requeue_in_flight();
 
-        // Other nodes wait for a run only until its timeout. If it ends later, as on a suspended machine, its message
-        // may have arrived after theirs. So it is logged again, as a run that they do not know.
+        // Other nodes wait for this run only until its timeout, and may then send newer alerts. If the run has ended
+        // later, as on a suspended machine, its outdated message may have arrived after theirs. So its alerts are
+        // logged again as the newest.
         let is_late = self.state.last.as_ref().is_some_and(|last| now.since(last.started) > config.timeout);
         if is_late {
             self.log_again(alerts.into_iter().map(|outgoing| outgoing.alert).collect());
@@ -97,7 +110,8 @@ impl EventQueue {
         self.log_success();
     }
 
-    /// Logs alerts that may have arrived after any other, so that the runner sends the state of their subjects again.
+    /// Logs `alerts` as unconfirmed, under a new run number. They may have been the last to reach the recipients, so
+    /// this makes the runner send the current state of their subjects again.
     pub(super) fn log_again(&mut self, alerts: Vec<SentAlert>) {
         let run = self.add_run();
         for alert in alerts {
@@ -105,6 +119,7 @@ impl EventQueue {
         }
     }
 
+    /// Adds a run of this node to the record, with the next number and without a hash.
     fn add_run(&mut self) -> RunEntry {
         self.highest_run_number = self.highest_run_number.saturating_add(1).min(NUMBER_MAX);
         let run = RunEntry { number: self.highest_run_number, hash: None };

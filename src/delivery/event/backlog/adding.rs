@@ -1,9 +1,10 @@
-//! Adds an event to a handler's backlog, unless nobody needs to hear of it.
+//! Adds an event to a handler's *backlog*, the queue of its unsent events, unless nobody needs to hear of it. The *log*
+//! has the events that were already sent.
 //!
 //! An *alarm* begins an outage, and a *recovery* ends it. A later event *replaces* an earlier one about the same
 //! subject, such as an app on a node. An alarm is *open* if it is queued or sent, and no recovery has followed. Two
-//! events can cancel each other: if `app-up` comes while `app-down` is still waiting to be old enough, both are
-//! dropped.
+//! events can cancel each other: an `app-down` waits until its outage has lasted for the handler's setting
+//! `after`. If `app-up` comes before that, both are dropped.
 
 use super::queued::shortest_outage;
 use super::{Backlog, Due, Queued};
@@ -14,7 +15,7 @@ use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::records::alert_log::AlertLog;
 use crate::delivery::runs::context::Pass;
 
-/// The events that are only sent if they close an alarm.
+/// The recoveries that are only sent if their alarm is open. Others, such as `app-up`, may be news by themselves.
 const ONLY_CLOSING: &[EventKind] = &[
     EventKind::HandlerRecovered,
     EventKind::AppRemoved,
@@ -31,19 +32,25 @@ const ONLY_CLOSING: &[EventKind] = &[
 ];
 
 impl Backlog {
-    /// Adds an event, unless it ends an outage that nobody needs to hear of.
+    /// Adds an event, unless nobody needs to hear of it. `due` is `UnlessSent` for an ordinary event, and `Always` for
+    /// one that must go out whatever the log says, such as a reminder.
     pub fn push(&mut self, pass: &Pass<'_>, config: &Config, log: &AlertLog, event: Occurrence, due: Due) {
         let world = pass.world;
 
-        let only_closes = due == Due::UnlessSent && ONLY_CLOSING.contains(&event.kind);
-        let is_news = !only_closes && filter::follows(config, world.node, &event);
+        // An event is kept if it replaces an open alarm. Otherwise it must be news, on a topic that the handler
+        // follows.
+        let needs_open_alarm = due == Due::UnlessSent && ONLY_CLOSING.contains(&event.kind);
+        let is_news = !needs_open_alarm && filter::follows(config, world.node, &event);
         if !is_news && !self.has_open_alarm(log, &event) {
             return;
         }
 
+        // A handler with the setting `group` writes to people, who should see a site's repeated failure as one outage.
         if event.is_alarm() && event.kind.is_about_site() && config.group.is_some() {
             self.cancel_recovery(&event);
         }
+        // A recovery cancels the alarms that have become needless. If nobody has heard of the outage, the recovery is
+        // dropped too. `node-left` is kept, because it is news even without an alarm.
         if !event.is_alarm() {
             let cancelled = self.cancel_alarms(pass, config, &event);
             let was_never_reported = cancelled > 0 && !self.has_open_alarm(log, &event);
@@ -55,6 +62,7 @@ impl Backlog {
         if self.is_full() {
             self.drop_oldest();
         }
+        // `after` is how long an outage must last before its alarm is sent.
         let after = shortest_outage(world, config, event.kind);
         self.queue.push(Queued { due, ..Queued::new(pass.now, world.unix_now, after, event) });
     }
@@ -83,8 +91,9 @@ impl Backlog {
         });
     }
 
-    /// Drops the oldest event to make room. Events about sites go last, because they say more than those about their
-    /// servers.
+    /// Drops one event to make room: the oldest that is neither being sent nor about a whole site. Events about sites
+    /// are spared because they say more than those about single servers. If there is no such event, the oldest of all
+    /// is dropped.
     fn drop_oldest(&mut self) {
         let oldest =
             self.queue.iter().position(|queued| !queued.is_in_flight && !queued.event.kind.is_about_site());

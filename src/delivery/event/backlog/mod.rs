@@ -1,8 +1,11 @@
 //! The events that a handler has not delivered yet, in order.
 //!
 //! An *alarm* begins an outage, and a *recovery* ends it. A later event *replaces* an earlier one about the same
-//! *subject*, such as an app on a node. Every node queues the changes that it sees, so that an outage is reported even
-//! if it is over before its alarm is sent, or if the runner dies. An event is *in flight* while a run is sending it.
+//! *subject*, such as an app on a node. The earlier event may still stay queued, so that an outage is reported even if
+//! it is over before its alarm is sent.
+//!
+//! Every node queues the changes that it sees, so that another node can send them if the runner dies. An event is *in
+//! flight* while a run is sending it.
 //!
 //! `adding` and `pruning` decide which events enter and leave the queue, and `queued` says when one is ready.
 
@@ -22,6 +25,7 @@ use crate::limits::HANDLER_QUEUE_MAX;
 use crate::time::Instant;
 pub use queued::{Due, Queued};
 
+/// One handler's queue of events.
 #[derive(Default)]
 pub struct Backlog {
     queue: Vec<Queued>,
@@ -30,8 +34,8 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// The positions of the events that may be sent now. If an event is ready, so are the earlier events of its
-    /// subject.
+    /// The positions of the events that may be sent now. An event is ready once its own delay is over. It is also sent
+    /// when a later event of its subject is ready, so that the two stay in order.
     pub fn ready(&self, pass: &mut Pass<'_>, config: &Config, outages: &Outages) -> Vec<usize> {
         let mut ready = Vec::new();
         for (position, queued) in self.queue.iter().enumerate() {
@@ -44,16 +48,19 @@ impl Backlog {
         ready
     }
 
+    /// Notes that a run is sending the event at `position`, and counts that attempt.
     pub fn set_in_flight(&mut self, position: usize) {
         let queued = &mut self.queue[position];
         queued.is_in_flight = true;
         queued.attempts = queued.attempts.saturating_add(1);
     }
 
+    /// Removes the events of a run that has succeeded.
     pub fn remove_in_flight(&mut self) {
         self.queue.retain(|queued| !queued.is_in_flight);
     }
 
+    /// Lets the events of a failed run wait for the next one.
     pub fn requeue_in_flight(&mut self) {
         for queued in &mut self.queue {
             queued.is_in_flight = false;
@@ -84,7 +91,9 @@ impl Backlog {
         self.queue[position + 1..].iter().filter(move |later| later.event.replaces(event))
     }
 
-    /// The first event that ends the state at `position`. Maintenance only interrupts an outage.
+    /// The first later event that ends the state which the event at `position` reports. For `app-down`, that may be
+    /// `app-up`. An event of the same kind does not end it. Neither does `app-maint` end an alarm, because the outage
+    /// may go on after the maintenance.
     pub fn ending(&self, position: usize) -> Option<&Queued> {
         let event = self.event(position);
         self.successors(position).find(|later| {
@@ -93,13 +102,15 @@ impl Backlog {
         })
     }
 
-    /// Whether an event about the subject of `event` is waiting, or one that it would replace.
+    /// Whether the queue has an event that replaces `event`, or that `event` replaces.
     pub fn has_subject_of(&self, event: &Occurrence) -> bool {
         self.events().any(|queued| queued.replaces(event) || event.replaces(queued))
     }
 
+    /// Whether a run has failed to send one of the queued events.
     pub fn has_failed_events(&self) -> bool {
-        // An attempt that is still under way is counted already, but has not failed.
+        // `attempts` includes a run that is under way. So an event in flight has only failed if it has more than one
+        // attempt.
         self.queue.iter().any(|queued| queued.attempts > u32::from(queued.is_in_flight))
     }
 
@@ -119,14 +130,18 @@ impl Backlog {
             .collect()
     }
 
+    /// Queues the events from the state file. If there are too many, the oldest are left out. `unix_now` is `now` in
+    /// seconds since 1970.
     pub fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: Vec<SavedEvent>) {
         let excess = saved.len().saturating_sub(HANDLER_QUEUE_MAX);
         for saved in saved.into_iter().skip(excess) {
             let attempts = saved.attempts;
+            // `saved.at` is when the event was seen, or 0 if the date was unknown. Convert it to this process's clock.
             let seen_unix = if saved.at == 0 { unix_now } else { saved.at };
             let seen = now - Duration::from_secs(unix_now.saturating_sub(seen_unix));
 
             let Some(event) = saved.occurrence() else { continue };
+            // A reminder repeats an alarm on purpose, so it is sent although the same alarm was sent before.
             let due = if event.is_reminder() { Due::Always } else { Due::UnlessSent };
             self.queue.push(Queued { attempts, due, ..Queued::new(seen, seen_unix, config.after, event) });
         }

@@ -1,4 +1,4 @@
-//! One event in a handler's backlog, and when it is ready to be sent.
+//! One event in a handler's *backlog*, the queue of its unsent events, and when that event is ready to be sent.
 //!
 //! A *recovery*, which ends an outage, is normally ready at once. An *alarm* is *pending* until its outage has lasted
 //! for the handler's setting `after`. With `after` at 30 s, an app that is back after 10 s causes no message at all:
@@ -18,7 +18,8 @@ use crate::time::Instant;
 /// With `group`, a maintenance is reported in one message when it ends, unless it lasts longer than this.
 const MAINT_REPORTED_AFTER: Duration = Duration::from_secs(900);
 
-/// With `group`, a node waits this long before it reports that it has no quorum because it never saw some voters.
+/// With `group`, the alarm `no-quorum` waits this long if some voter has never been seen. The cluster is then probably
+/// still being set up.
 const FIRST_QUORUM_WITHIN: Duration = Duration::from_secs(600);
 
 /// If a whole site is overloaded, or its pages lack the text that the check expects, the site's alarm says enough. With
@@ -33,6 +34,7 @@ pub struct Queued {
     pub seen: Instant,
     /// When this node saw the event, in seconds since 1970. It is 0 if the date was unknown.
     pub seen_unix: u64,
+    /// How many runs have tried to send the event, including one that is under way.
     pub attempts: u32,
     /// When the outage will have lasted long enough for an alarm.
     pub(super) pending_until: Instant,
@@ -40,12 +42,12 @@ pub struct Queued {
     pub(super) is_in_flight: bool,
 }
 
-/// Whether the alert log can make a queued event unnecessary.
+/// Whether a queued event can be made unnecessary by the *log*, which has the alerts that were already sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Due {
     /// The event is dropped if the log has it, or has a newer alert.
     UnlessSent,
-    /// A reminder, a follow-up or a correction, which is sent whatever the log says.
+    /// The event is sent whatever the log says. An example is a reminder, which repeats an alarm on purpose.
     Always,
 }
 
@@ -62,7 +64,9 @@ impl Queued {
         Self { event, due: Due::UnlessSent, seen, seen_unix, attempts: 0, pending_until, is_in_flight: false }
     }
 
-    /// When the outage has lasted long enough for an alarm.
+    /// When the event stops being pending. That is `pending_until`, unless the alarm is *inhibited*: delayed by
+    /// [`INHIBITED_FOR`], because its site's alarm already explains it. The alarm about a failed turn is never
+    /// inhibited.
     fn fires_at(&self, world: &World<'_>, config: &Config) -> Instant {
         let is_inhibited = self.event.kind == EventKind::AppDown
             && !self.event.is_failed_turn()
@@ -72,11 +76,13 @@ impl Queued {
         if is_inhibited { self.pending_until.max(self.seen + INHIBITED_FOR) } else { self.pending_until }
     }
 
+    /// Whether the event may be sent now. If not, `has_reached` schedules a pass for the time at which it may.
     pub(super) fn is_ready(&self, pass: &mut Pass<'_>, config: &Config, outages: &Outages) -> bool {
         if !pass.has_reached(self.fires_at(pass.world, config)) {
             return false;
         }
 
+        // With `group`, an event that maintenance has caused (`is_planned`) waits while that maintenance lasts.
         let awaits_end_of_maintenance = config.group.is_some()
             && self.due == Due::UnlessSent
             && self.event.is_planned()
@@ -84,8 +90,8 @@ impl Queued {
         !awaits_end_of_maintenance || pass.has_reached(self.seen + MAINT_REPORTED_AFTER)
     }
 
-    /// Whether `recovery` makes this alarm unnecessary. That is so if the outage was too short, or if only this node
-    /// was cut off.
+    /// Whether `recovery` makes this alarm unnecessary. That is so if the alarm is still pending. It is also so after a
+    /// false alarm, when the member only seemed to be down because this node was cut off.
     pub(super) fn is_cancelled_by(&self, pass: &Pass<'_>, config: &Config, recovery: &Occurrence) -> bool {
         if self.is_in_flight || !recovery.replaces(&self.event) {
             return false;
@@ -101,7 +107,8 @@ impl Queued {
         pass.now < self.fires_at(pass.world, config) || was_false_alarm
     }
 
-    /// Whether another node could send this event instead.
+    /// Whether the runner could send this event in place of this node. It cannot if this node is sending the event
+    /// already, or if the event is *local*: known only to this node, like the loss of its quorum.
     pub(super) fn is_left_to_runner(&self) -> bool {
         !self.is_in_flight && !self.event.kind.is_local()
     }

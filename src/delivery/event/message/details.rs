@@ -1,8 +1,9 @@
-//! The lines below the sentences: each outage's times and whole cause, the DNS handlers' output, and what is published.
+//! Writes the details of an alert message. The message begins with sentences about what has happened. The lines below
+//! them give each outage's times and full cause, the DNS handlers' output, advice, and what is published.
 //!
-//! An item is *firing* if it is an alarm whose outage still lasts. `shown` are the items that have a sentence in the
-//! message. With many apps, lines that say the same are collected in `groups`, and each group is printed once with the
-//! names of its apps.
+//! An *item* is one event of the message. It is *firing* if it is an alarm whose outage still lasts. `shown` are the
+//! items that have a sentence in the message. With many apps, lines that say the same are collected in `groups`, and
+//! each group is printed once with the names of its apps.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -20,11 +21,13 @@ const OVERLOAD_ADVICE: &str = "Too few servers are healthy, because of load or a
 const MISSING_TEXT_ADVICE: &str = "Until a server has the text again, picored only checks the status code.";
 
 impl AlertMessage<'_> {
+    /// Returns all lines of the details.
     pub(super) fn details(&self, shown: &[&Item]) -> Vec<String> {
         let mut groups = Vec::new();
         for item in shown {
             self.add_outage(&mut groups, &item.event);
         }
+        // Add the handlers' output for each app that an item is about. An item about a whole node concerns all apps.
         for app in self.publication.apps(self.config) {
             if shown.iter().any(|item| item.event.app.as_ref().is_none_or(|name| *name == app.name)) {
                 self.add_handler_output(&mut groups, app, shown);
@@ -55,9 +58,13 @@ impl AlertMessage<'_> {
         lines
     }
 
-    /// Describes DNS records without failover that may still point to a server whose failure the message reports. The
-    /// failed server's own tags count too, because it may be the one that found them.
+    /// Describes *unmanaged* DNS records: those that no handler updates, so that they may still point to a server whose
+    /// failure the message reports.
+    ///
+    /// A node that finds such records announces them in a tag. The tags of the running members are searched, and those
+    /// of the failed server too, because it may be the one that found them.
     pub(super) fn unmanaged_records(&self) -> Option<String> {
+        // `latest` has the last event about each subject. `servers` are the instances that such an event affects.
         for item in self.latest.iter().filter(|item| item.is_firing()) {
             let servers = self.publication.servers(self.config, &item.event);
             let members = self.world.members.iter();
@@ -72,7 +79,7 @@ impl AlertMessage<'_> {
         None
     }
 
-    /// How old the data is that the standbys show in place of their primaries.
+    /// Returns a line for each standby that serves in place of a failed primary, with the age of its copy of the data.
     fn copy_ages(&self, shown: &[&Item]) -> Vec<String> {
         let alarms = shown.iter().filter(|item| item.is_firing());
         let mut groups = Vec::new();
@@ -90,7 +97,8 @@ impl AlertMessage<'_> {
         groups.iter().map(alike::line).collect()
     }
 
-    /// Names a running server that a failed turn keeps out while its site is down.
+    /// Returns advice if a site is down although one of its servers runs, and is only out of DNS because its turn has
+    /// failed.
     fn failed_turn_advice(&self, shown: &[&Item]) -> Option<String> {
         let mut failed = self.outages.iter().filter(|alarm| alarm.is_failed_turn());
         let alarm = failed
@@ -117,11 +125,14 @@ impl AlertMessage<'_> {
             None => format!("since {}", date(outage.since)),
         };
 
+        // `pattern` is the cause without the names of the app and its handlers, so that equal causes get equal keys.
         let key =
             format!("{node} {} {} {}", event.kind, outage.ended.is_some(), self.pattern(app, &outage.why));
         self.add_line(groups, &key, app, &format!("{}, {period} UTC: {}", visible(&subject), outage.why));
     }
 
+    /// Adds what each handler of `site` has printed in its last run (`said`). The output of a successful run is left
+    /// out if it is only about other servers than the message.
     fn add_handler_output(&self, groups: &mut Vec<alike::Group>, site: &AppDecision, shown: &[&Item]) {
         let app = &site.name;
         for (handler, job) in self.publication.jobs_of(app) {
@@ -136,7 +147,8 @@ impl AlertMessage<'_> {
         }
     }
 
-    /// Adds a line. With many apps, only the first line with each `key` is shown.
+    /// Adds a line about `app`. With many apps, only the first line with each `key` is shown. With few apps, only
+    /// identical lines are merged.
     fn add_line(&self, groups: &mut Vec<alike::Group>, key: &str, app: &str, line: &str) {
         let key = if self.world.has_many_apps() { key } else { line };
         alike::add(groups, key, &visible(app), line);
@@ -150,7 +162,8 @@ fn reports_site_down(shown: &[&Item], app: &str) -> bool {
     })
 }
 
-/// Whether a handler's output has addresses of the site's servers, but of none that the message is about.
+/// Whether a handler's output `words` is only about other servers than the message. That is so if it has the address of
+/// at least one server of the site, and no item in `shown` is about any of those servers.
 fn is_about_other_servers(words: &str, site: &AppDecision, shown: &[&Item]) -> bool {
     let addrs: Vec<IpAddr> = words.split([' ', ',', ';']).filter_map(|word| word.parse().ok()).collect();
     let mut named = site
@@ -163,5 +176,6 @@ fn is_about_other_servers(words: &str, site: &AppDecision, shown: &[&Item]) -> b
 
 /// A date and time in UTC, such as `2026-07-14 09:26:53`.
 fn date(unix: u64) -> String {
+    // The first 19 characters end with the seconds.
     rfc3339(Duration::from_secs(unix))[..19].replace('T', " ")
 }
