@@ -1,7 +1,7 @@
 //! A small seeded generator for jitter, shuffles and picks.
 //!
-//! Nothing secret comes from it: keys are drawn from the kernel by `keygen`, and packet nonces are
-//! a counter that starts at a place drawn from the kernel ([`Seed::nonce`]).
+//! Nothing secret comes from it: keys are drawn from the kernel by `keygen`, and packet nonces are a counter whose
+//! first value comes from the kernel too ([`Seed::nonce`]).
 
 use core::time::Duration;
 
@@ -25,7 +25,8 @@ impl Seed {
     }
 }
 
-/// SplitMix64 (Steele, Lea, Flood 2014): one word of state, passes BigCrush, ample for jitter.
+/// SplitMix64 (Steele, Lea, Flood 2014): a generator with 64 bits of state. It passes the usual statistical tests,
+/// which is ample for jitter. Its constants come from that algorithm.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
 
@@ -46,7 +47,8 @@ impl Rng {
 
     /// A number in `0..n`; 0 if `n` is 0.
     pub fn below(&mut self, n: usize) -> usize {
-        // Multiply-shift. Its bias of n / 2^64 is negligible.
+        // Scale the 64 random bits to the range: multiply by `n`, and divide by 2^64. The bias of n / 2^64 is
+        // negligible.
         ((u128::from(self.next_u64()) * n as u128) >> 64) as usize
     }
 
@@ -64,6 +66,7 @@ impl Rng {
 
     /// True with probability `p`.
     pub fn chance(&mut self, p: f64) -> bool {
+        // An `f64` holds 53 bits exactly. So this compares 53 random bits with the share `p` of 2^53.
         ((self.next_u64() >> 11) as f64) < p * (1u64 << 53) as f64
     }
 

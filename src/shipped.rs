@@ -1,8 +1,10 @@
 //! The files that `picored install` installs, joined into one string. A NUL precedes each path and each file's content.
 //!
-//! They are not in the library, so that editing a script or a page does not recompile it. One string needs no table
-//! of pointers, which every daemon would relocate.
+//! This module is not part of the library crate, so editing a script or a page does not recompile the library. The
+//! files are one string, because an array of strings would be a table of pointers, which every process must adjust at
+//! its start and so keeps in memory.
 
+// Joins the files at compile time. Its input is a list of `"folder/": "file" "file";`.
 macro_rules! files {
     ($($folder:literal: $($name:literal)+;)+) => {
         concat!($($("\0", $folder, $name, "\0", include_str!(concat!("../", $folder, $name)),)+)+)

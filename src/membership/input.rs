@@ -31,10 +31,12 @@ impl Membership {
         } else {
             self.counters.not_allowed += 1;
         }
+        // The process is awake anyway, so a probe that is almost due starts now.
         self.probe_early(now);
         self.finish_input(now);
     }
 
+    /// Passes one message of a packet to the part that handles its type.
     fn handle_message(&mut self, now: Instant, from: SocketAddr, message: Message<'_>) {
         if !self.check_limits(&message) {
             return;
@@ -47,19 +49,22 @@ impl Membership {
             Message::Suspect(claim) => self.handle_suspect(now, &claim),
             Message::Dead(claim) => self.handle_dead(now, &claim),
             Message::Alive(alive) => {
-                // An alive message from an unknown source may have to wait until its member answers a ping.
+                // A member that has stopped answering may deny that with an alive message (a *refutation*). If the
+                // message comes from an unknown address, it is put aside until the member answers a ping.
                 let is_deferred = self.defer_refutation(now, &alive, from);
                 if !is_deferred {
                     self.handle_alive(now, &alive, None);
                 }
             }
+            // User messages belong to the program on top of the gossip protocol. That is Serf, or else a program that
+            // we do not know, whose messages we only forward.
             Message::User(payload) if self.serf.active => self.handle_user(now, payload),
             Message::User(payload) => self.pass_on_foreign(now, payload),
         }
     }
 
     /// Checks the values that we repeat in our own messages, which must fit a datagram. Counts a refusal if one is too
-    /// large. The handlers check all other values.
+    /// large. All other values are checked where the message is applied. Returns false if the message must be dropped.
     fn check_limits(&mut self, message: &Message<'_>) -> bool {
         match message {
             Message::Suspect(claim) | Message::Dead(claim) => {
@@ -77,10 +82,12 @@ impl Membership {
     pub fn handle_send_error(&mut self, now: Instant, to: SocketAddr, error: SendError) {
         self.begin_input(now);
         self.counters.send_errors += 1;
+        // `false`: the datagram was not sent.
         self.note_sent(to, false);
         if let Some(probe) = &mut self.prober.probe {
             probe.note_send_error(to);
         }
+        // An *enquiry* is an extra ping that settles a doubt about a member. One that was not sent proves nothing.
         self.enquiries.retain(|enquiry| enquiry.addr != to);
         self.operator_ping_not_sent(to, error);
         self.finish_input(now);
@@ -89,10 +96,13 @@ impl Membership {
     /// Does everything that is due at `now`.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.begin_input(now);
+        // Failure detection: pings that we sent for others, our extra pings, the regular probe, and the suspects.
         self.expire_relays(now);
         self.expire_enquiries(now);
         self.probe_when_due(now);
         self.expire_suspicions(now);
+        // Spreading news: gossip by UDP, the regular exchange of member lists by TCP, and tags that are too long for
+        // gossip.
         if self.outbox.next_gossip.is_some_and(|at| at <= now) {
             self.outbox.next_gossip = None;
             self.gossip(now);
@@ -101,6 +111,7 @@ impl Membership {
             self.periodic_push_pull(now);
         }
         self.request_long_tags(now);
+        // Joins, TCP connections, the operator's commands, and leaving the cluster.
         self.join_when_due(now);
         self.expire_streams(now);
         self.expire_operator_pings(now);
@@ -126,20 +137,23 @@ impl Membership {
         }
         self.prober.handle_pause();
         self.enquiries.clear();
+        // The *watches* are the deadtime rule's pings of suspects.
         self.watches.clear();
     }
 
-    /// Runs after every input.
+    /// Runs after every input. Does the work that the input has made necessary, and computes the next deadline.
     pub(super) fn finish_input(&mut self, now: Instant) {
         if self.joins.needs_review {
             self.joins.needs_review = false;
             self.review_joins(now);
         }
         self.report_operator_pings();
+        // Schedule the next gossip, if there is any news.
         self.arm_gossip(now);
         self.deadline = self.earliest_deadline();
     }
 
+    /// The earliest time at which any part has something to do.
     pub(super) fn earliest_deadline(&self) -> Option<Instant> {
         self.members()
             .filter_map(Member::deadline)

@@ -6,10 +6,11 @@
 //!
 //! The history is a row of bits, with the latest probe on the right. `0110010` has three lost pings in two gaps.
 
-/// The length of a gap, in probes, from which it is an outage. At 30 % packet loss in both directions, one gap in a hundred
-/// is that long.
+/// The length of a gap, in probes, from which it is an outage. Packet loss rarely causes such a gap: even at 30 % in
+/// both directions, only one gap in a hundred is that long.
 const OUTAGE_FROM: u8 = 8;
-/// The number of lost pings that an outage counts as. The open gap counts as no more, because it may become an outage.
+/// The number of lost pings that the history records for an outage, however long it was. The open gap also counts as at
+/// most this many, because it may still become an outage.
 const OUTAGE_PINGS: u8 = 3;
 /// The number of detours in one gap after which UDP counts as blocked, on a link that has had gaps recently.
 const BLOCKED_DESPITE_LOSS_FROM: u8 = 24;
@@ -21,15 +22,20 @@ const LATELY: u32 = 20;
 /// How a probe ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ProbeReply {
+    /// The member has answered the UDP ping itself.
     Direct,
-    /// Only a relay or TCP reached the member. So it was running, and the network has dropped a packet.
+    /// The member has answered only through another member or by TCP. So it was running, and the network has dropped a
+    /// packet.
     Detour,
+    /// No answer came in any way.
     Nothing,
 }
 
+/// The recent results of the probes of one member.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Link {
-    /// One bit for each probe without a direct ack; the lowest is the latest. The open gap is left out.
+    /// The history: a 1 for each probe without a direct ack, and a 0 for each with one. The lowest bit is the latest.
+    /// The open gap is left out.
     lost: u64,
     /// The bits of `lost` whose probes were answered by a detour.
     detours: u64,
@@ -37,6 +43,7 @@ pub struct Link {
     gap: u8,
     /// The number of probes in the open gap that were answered by a detour.
     gap_detours: u8,
+    /// The number of direct acks since a gap last reached [`OUTAGE_FROM`].
     acks_since_outage: u8,
     is_udp_blocked: bool,
 }
@@ -44,8 +51,11 @@ pub struct Link {
 /// The losses among a number of probes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Losses {
+    /// The number of direct pings without an ack.
     pub pings: u32,
+    /// How many of those probes were answered by a detour.
     pub detours: u32,
+    /// The number of gaps that the lost pings form.
     pub gaps: u32,
 }
 
@@ -65,7 +75,8 @@ impl Link {
         false
     }
 
-    /// Forgets that UDP was blocked. The member had failed or left, so its firewall may have changed.
+    /// Forgets that UDP was blocked. The member has moved, or is back after it had failed or left, so its firewall may
+    /// have changed.
     pub(super) fn handle_return(&mut self) {
         self.is_udp_blocked = false;
         self.gap_detours = 0;
@@ -81,7 +92,8 @@ impl Link {
         self.is_udp_blocked
     }
 
-    /// Whether packet loss is the likely cause of one more unanswered ping.
+    /// Whether packet loss is the likely cause of one more unanswered ping. That takes three recent gaps, and no outage
+    /// at present.
     pub fn is_lossy(&self) -> bool {
         self.losses(LATELY).gaps >= 3 && self.gap < OUTAGE_FROM
     }
@@ -101,6 +113,7 @@ impl Link {
         }
     }
 
+    /// Adds a probe without a direct ack to the open gap. Enough detours in one gap show that UDP is blocked.
     fn extend_gap(&mut self, reply: ProbeReply) {
         self.gap = self.gap.saturating_add(1);
         if self.gap >= OUTAGE_FROM {
@@ -126,11 +139,12 @@ impl Link {
     }
 }
 
-/// Appends `count` bits, of which up to `set` are ones.
+/// Shifts `bits` left by `count` places, and sets the lowest `set` of the new bits. `append(0b1, 3, 2)` is `0b1011`.
 fn append(bits: u64, count: u8, set: u8) -> u64 {
     (bits << count) | ones(set.min(count).into())
 }
 
+/// A number whose lowest `count` bits are set.
 fn ones(count: u32) -> u64 {
     (1 << count) - 1
 }

@@ -1,11 +1,11 @@
 //! Long tags: all tags of a member, when they exceed memberlist's 512 bytes of metadata.
 //!
-//! The metadata then has their hash in `t.long`. This file keeps those of one member, and `sync/` exchanges them. Until
-//! new long tags arrive, the old ones count, as if the gossip were late. If they stay away, the member's apps are unknown.
+//! The metadata, which gossip carries, then *announces* the long tags by their hash in the tag `t.long`. `sync/`
+//! fetches them over TCP, and this file keeps them for one member.
 //!
-//! So after a change the tags are *awaited* for 3 s, then *missing*, and 20 s later *overdue*. `announced.is_needed` says
-//! whether the metadata leaves out tags that decide what is published. If it leaves out only explanations, nothing becomes
-//! unknown.
+//! After a change, the new tags are *awaited* for 3 s, and the old ones still count. Then they are *missing*, and the
+//! states of the member's apps become unknown. Another 20 s later they are *overdue*. If the metadata leaves out only
+//! tags that explain something to the operator, no state becomes unknown.
 
 use core::time::Duration;
 
@@ -13,10 +13,11 @@ use crate::limits::LONG_TAGS_MAX;
 use crate::tags::{Announcement, Name, Packed, Tags};
 use crate::time::Instant;
 
-/// How long the old tags count. It allows for a lost SYN, or for asking a second member.
+/// How long the old tags still count after a change. It is enough to repeat a lost TCP handshake, or to ask a second
+/// member.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// How long the long tags may be missing before the member is probed in place of its checks. A member that joins needs far
-/// less.
+/// How long the long tags may be missing until they are overdue. This node then probes the member's apps, because it
+/// does not get the results of their checks. Fetching the tags of a member that has just joined takes far less time.
 const OVERDUE_AFTER: Duration = Duration::from_secs(20);
 /// The amount by which the pause between two requests grows with each request.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -27,10 +28,13 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 pub(super) struct LongTags {
     /// The tags that count now.
     pub packed: Packed,
+    /// The hash from the metadata. Its `is_needed` is true if the metadata leaves out tags that decide what is
+    /// published.
     announced: Announcement,
     arrival: Arrival,
     /// When to ask for them next, unless they have arrived.
     ask_at: Instant,
+    /// How often this node has asked for the announced tags.
     requests: u32,
 }
 
@@ -52,11 +56,12 @@ enum Arrival {
 /// How well this node knows a member's tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Knowledge {
-    /// All tags that decide what is published are current. Explanations may be cut.
+    /// All tags that decide what is published are current. Tags that only explain something to the operator may be
+    /// missing or shortened.
     Current,
     /// The tags are those from before the member's last change.
     Behind,
-    /// A tag that is absent here may still exist.
+    /// Only the tags that fit the metadata are known. A tag that seems absent may be among those that have not arrived.
     Partial,
 }
 
@@ -82,8 +87,10 @@ impl LongTags {
         {
             long.arrival = before.arrival;
         }
-        // The old tags may be exactly the announced ones, as when they come from the state file.
+        // The old tags may be exactly the announced ones, as when they come from the state file. `accept` compares the
+        // hashes.
         let is_known = long.accept(&long.packed.encode());
+        // Do not rely on the old tags if they are from another process, or had already stopped counting.
         if !is_known && (!is_same_process || long.is_missing()) {
             long.fall_back(now, meta);
         }
@@ -100,7 +107,7 @@ impl LongTags {
         is_news
     }
 
-    /// Returns true if the old tags no longer count, or the new ones have become overdue.
+    /// Moves from awaited to missing, or from missing to overdue, if that is due. Returns whether it did.
     pub fn handle_timeout(&mut self, now: Instant, meta: &[u8]) -> bool {
         match self.arrival {
             Arrival::Awaited { until } if until <= now => self.fall_back(now, meta),
@@ -110,8 +117,8 @@ impl LongTags {
         true
     }
 
-    /// Replaces the old tags with those in `meta`. Of the tags that `meta` leaves out, addresses and runs keep their old
-    /// values, and the apps' states become unknown.
+    /// Replaces the old tags with those in `meta`. Of the tags that `meta` leaves out, the apps' addresses and the
+    /// announcements of handlers' runs keep their old values, and the apps' states become unknown.
     fn fall_back(&mut self, now: Instant, meta: &[u8]) {
         let kept = self.packed.tags().all().filter_map(|(name, value)| match Name::parse(name)? {
             _ if !self.announced.is_needed => None,
@@ -136,8 +143,8 @@ impl LongTags {
         Some(self.requests - 1)
     }
 
-    /// When the next timeout or request is due. The missing tags of a member that is gone are not requested. They come with
-    /// the periodic push/pulls, if any node has them.
+    /// When the next timeout or request is due. If the member is not running, its missing tags are not requested. They
+    /// come with the regular exchanges of member lists, if any node has them.
     pub fn deadline(&self, is_running: bool) -> Option<Instant> {
         match self.arrival {
             Arrival::Arrived => None,

@@ -2,6 +2,9 @@
 //!
 //! The fields fall into groups: what gossip says, where that knowledge comes from, how the member has announced that it
 //! leaves, and what this node's own pings have shown.
+//!
+//! *memberlist* is the Go library whose gossip protocol picored speaks. Its *alive*, *suspect* and *dead messages* each
+//! say that a member is in that state.
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
@@ -46,7 +49,8 @@ pub struct Member {
     pub addr: SocketAddr,
     /// The member encodes its IPv4 address in 16 bytes. We must forward that form, because memberlist compares the bytes.
     pub(super) mapped: bool,
-    /// Orders the messages about the member. It raises this when its tags change, and to deny that it is suspect or dead.
+    /// Orders the messages about the member. The member raises this number when its tags change, and to deny that it is
+    /// suspect or dead.
     pub incarnation: u32,
     pub state: State,
     /// When it entered that state.
@@ -55,6 +59,7 @@ pub struct Member {
     pub(super) suspicion: Option<Box<Suspicion>>,
     /// The member's protocol versions; see [`crate::wire::Vsn`].
     pub vsn: [u8; 6],
+    /// The server that had this name before the present address took it over. Gossip about it may still arrive.
     pub(super) previous_owner: Option<Box<PreviousOwner>>,
 
     // Its tags. Read them with `Member::tags`.
@@ -79,7 +84,8 @@ pub struct Member {
     pub(super) intent_leaves: bool,
     /// When the leave intent arrived. A newer alive message clears this.
     pub(super) leave_heard: Option<Instant>,
-    /// The member sent its own dead message. One that left only by a Serf intent is dead to memberlist, not left.
+    /// The member has sent a dead message about itself, which is how memberlist announces a departure. If it has sent
+    /// only a leave intent, picored lists it as left, but memberlist lists it as dead.
     pub(super) said_goodbye: bool,
 
     // What the pings have shown.
@@ -89,9 +95,10 @@ pub struct Member {
     pub link: Link,
     /// The system refused to send the last datagram to it.
     pub(super) unsendable: bool,
-    /// When it was last contacted outside the regular probes. A time in the future postpones the next such contact.
+    /// When this node last sent it an extra ping or asked for its member list, which is rate-limited. A time in the
+    /// future postpones the next such contact.
     pub(super) asked_at: Option<Instant>,
-    /// The source of its last ping.
+    /// The IP address from which the member's last ping to this node came.
     pub pings_from: Option<IpAddr>,
     /// The address from which the member has pinged since it stopped answering, if that is not its advertised one.
     pub seen_at: Option<IpAddr>,
@@ -102,7 +109,7 @@ pub struct Member {
 pub(super) enum MemberSource {
     /// This node saw it alive.
     Own,
-    /// It was running when the state file was written, and has not been heard since.
+    /// The state file has listed it as running, and nothing has confirmed that since.
     File,
     /// A peer listed it as failed.
     Peer,
@@ -140,11 +147,14 @@ impl Member {
         }
     }
 
-    /// Stores the contents of an accepted alive message.
+    /// Stores the contents of an accepted alive message. `addr` is the address in that message.
     pub(super) fn set_alive(&mut self, now: Instant, alive: &Alive<'_>, addr: WireAddr) {
         let has_restarted = self.has_restarted(alive.meta);
         let has_moved = self.addr != addr.socket();
-        self.set_meta(now, alive.meta, self.is_known_to_run() && !has_restarted);
+        let is_same_process = self.is_known_to_run() && !has_restarted;
+        self.set_meta(now, alive.meta, is_same_process);
+
+        // What the pings have shown about the path to the member may no longer hold.
         if has_moved || !self.state.is_running() {
             self.link.handle_return();
         }
@@ -163,9 +173,11 @@ impl Member {
             self.vsn = vsn;
         }
         if let Some(previous) = &mut self.previous_owner {
+            // `successor` is the last incarnation that the present owner of the name has announced.
             previous.successor = alive.incarnation;
         }
 
+        // The member is known to be alive, so all signs of its absence are cleared.
         self.heard = true;
         self.source = MemberSource::Own;
         self.suspicion = None;

@@ -26,8 +26,8 @@ impl Member {
         self.is_known_to_run() && self.long_tags.as_ref().is_some_and(|long| long.is_overdue())
     }
 
-    /// Replaces the metadata. `is_same_process` is true if the old tags are from the same process, and it has not been
-    /// away.
+    /// Replaces the metadata. `is_same_process` is true if the member has kept running since it sent the old tags. Only
+    /// then do its old long tags count until the new ones arrive.
     pub(super) fn set_meta(&mut self, now: Instant, meta: &[u8], is_same_process: bool) {
         if *self.meta != *meta {
             let long =
@@ -39,11 +39,14 @@ impl Member {
 
     /// Sets metadata and long tags that come together. The long tags may be empty or outdated.
     pub(super) fn set_tags(&mut self, now: Instant, meta: &[u8], long: &[u8]) {
+        // `None` and `false`: there is no earlier state to continue. `long` is used only if it is what `meta`
+        // announces.
         self.long_tags = LongTags::announced(now, meta, Tags::of(long), None, false).map(Box::new);
         self.meta = meta.into();
     }
 
-    /// Whether `meta` is from another process than the present metadata.
+    /// Whether `meta` is from another process than the present metadata. Each process has a random value in its tag
+    /// `t.start`.
     pub(super) fn has_restarted(&self, meta: &[u8]) -> bool {
         Tags::of(meta).get(Name::Start) != self.meta.tags().get(Name::Start)
     }

@@ -1,5 +1,6 @@
-//! Cluster membership: SWIM with Lifeguard as memberlist implements it, plus the Serf layer. `src/wire/README.md`
-//! describes the protocol and lists where picored deviates from it.
+//! Cluster membership: SWIM with Lifeguard as memberlist implements it, plus the Serf layer. SWIM is the gossip
+//! protocol, Lifeguard is an extension that avoids false alarms, and memberlist is a Go library. Serf is a program
+//! built on memberlist. `src/wire/README.md` describes the protocol and lists where picored deviates from it.
 //!
 //! [`Membership`] is one state machine. This file has its fields and getters, and each of these implements one part of it:
 //!
@@ -87,25 +88,36 @@ pub use watch::Watch;
 /// The state machine. After each input, drain `poll_transmit`, `poll_action` and `poll_event`.
 pub struct Membership {
     config: Config,
-    /// The label and the keys with which all messages are wrapped.
+    /// The encryption keys, and the *label*, a prefix on all messages that keeps different clusters apart.
     envelope: Rc<Envelope>,
     rng: Rng,
     table: MemberTable,
+    /// The departed members that must stay in the table, and those that were removed from it recently.
     retention: retention::Retention,
     /// The age of the state file that this process started with, if it is recent.
     file: Option<saved::RestoredFile>,
 
+    /// The regular probes, which find failed members.
     prober: probe::Prober,
+    /// Detects heavy packet loss at this server.
     loss: loss::LossDetector,
+    /// Detects that the peers cannot reach this node at its address.
     inbound: inbound::Inbound,
+    /// The running extra pings that settle a doubt, such as whether a failed member is back.
     enquiries: Vec<enquiry::Enquiry>,
+    /// The suspects that are pinged every second for the deadtime rule.
     watches: Vec<Watch>,
     /// Detects another server with this node's name.
     own_name: own_name::OwnName,
+    /// When member lists are next exchanged.
     sync: sync::SyncSchedule,
+    /// The attempts to contact the servers in the setting `join` and in the state file.
     joins: join::Joins,
+    /// The running `picored ping` and `picored join` commands.
     operator: operator::OperatorRequests,
+    /// Serf's announcements that members join or leave on purpose.
     serf: serf::Serf,
+    /// Serf's events and queries, which this node passes on.
     queries: serf::Queries,
     /// Set once this node has begun to leave the cluster.
     leaving: Option<serf::Leave>,
@@ -119,13 +131,15 @@ pub struct Membership {
     counters: Counters,
     /// The earliest deadline of all parts, as of the last input or transmit.
     deadline: Option<Instant>,
+    /// When the last input came. It serves to detect that the process was paused.
     last_input: Instant,
     /// The reused buffer for decompressing packets.
     scratch: Vec<u8>,
 }
 
 impl Membership {
-    /// Creates a cluster of one, with `meta` as this node's metadata. The first join is due at once.
+    /// Creates a cluster of one, with `meta` as this node's *metadata*, the encoded tags that gossip carries. The first
+    /// join is due at once.
     pub fn new(config: Config, meta: &[u8], seed: Seed, now: Instant) -> Self {
         let mut rng = Rng::new(seed.rng);
         let envelope = Envelope {
@@ -170,8 +184,8 @@ impl Membership {
         membership
     }
 
-    /// Sets this node's metadata and gossips it if it changed. Ignores more than [`limits::META_MAX`] bytes. `long` has the
-    /// encoded long tags, if `meta` announces any.
+    /// Sets this node's metadata and gossips it if it changed. Does nothing if `meta` exceeds [`limits::META_MAX`], or
+    /// this node is leaving. If the tags do not all fit the metadata, `long` has all of them, encoded.
     pub fn set_meta(&mut self, now: Instant, meta: &[u8], long: &[u8]) {
         self.begin_input(now);
         debug_assert!(meta.len() <= limits::META_MAX, "metadata is checked when the configuration is loaded");
@@ -180,6 +194,8 @@ impl Membership {
             let me = self.me_mut();
             me.set_tags(now, meta, long);
             if !unchanged {
+                // Peers accept new tags only with a higher *incarnation*, the counter that orders the messages about a
+                // member.
                 me.incarnation = me.incarnation.saturating_add(1);
                 self.broadcast_own_alive();
             }
@@ -231,6 +247,7 @@ impl Membership {
         &self.counters
     }
 
+    /// Why this node last refused a message or a request, such as the limit that it exceeded.
     pub fn last_refusal(&self) -> Refusal {
         self.counters.last_refusal
     }
@@ -253,7 +270,9 @@ impl Membership {
         self.running_peers().next().is_some()
     }
 
-    /// Like memberlist, we speak protocol 2 and understand 1 to 5. The delegate versions are configured.
+    /// This node's protocol versions. Like memberlist, we understand its protocol from version 1 to 5, and speak
+    /// version 2. The other three numbers say the same for the *delegate*, the program on top of memberlist, and are
+    /// configured.
     fn own_vsn(&self) -> [u8; 6] {
         let [min, max, current] = self.config.delegate_versions;
         [1, 5, 2, min, max, current]
@@ -265,6 +284,7 @@ impl Membership {
         self.table.count_current(now, self.config.timing.gossip_to_the_dead)
     }
 
+    /// Whether the setting `allow` admits `ip`. An empty setting admits every address.
     fn is_allowed(&self, ip: IpAddr) -> bool {
         self.config.allow.is_empty() || self.config.allow.iter().any(|network| network.contains(ip))
     }

@@ -15,16 +15,18 @@ const PING_GAP_MAX: Duration = Duration::from_secs(60);
 /// minutes apart in the largest clusters.
 const CLAIM_LIFETIME: Duration = Duration::from_secs(600);
 
+/// The signs of whether the cluster knows this server by its name, or another server.
 #[derive(Debug, Default)]
 pub(super) struct OwnName {
-    /// When another member pinged this node by its name.
+    /// When another member last pinged this node by its name.
     pinged_at: Option<Instant>,
     /// The time and address of the last conflicting claim.
     claimed: Option<(Instant, SocketAddr)>,
 }
 
 impl OwnName {
-    /// Records a UDP or TCP ping.
+    /// Records a UDP or TCP ping. `own` is this node's name. A ping to that name from another node shows that the
+    /// cluster knows this server, and so voids the claim.
     pub fn pinged(&mut self, now: Instant, ping: &Ping<'_>, own: &str) {
         if *ping.node == *own && *ping.source.node != *own {
             self.pinged_at = Some(now);
@@ -39,7 +41,7 @@ impl OwnName {
         }
     }
 
-    /// The server that the others know by this node's name.
+    /// The address of the other server that the cluster knows by this node's name, if there is a recent claim.
     pub fn namesake(&self, now: Instant) -> Option<SocketAddr> {
         self.claimed.filter(|(at, _)| now.since(*at) <= CLAIM_LIFETIME).map(|(_, addr)| addr)
     }

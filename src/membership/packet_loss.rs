@@ -19,10 +19,12 @@ pub enum PacketLoss {
 }
 
 impl PacketLoss {
+    /// The loss that `member` announces in its tags.
     pub fn announced_by(member: &Member) -> Self {
         Self::from_tag(member.tags().get(Name::PacketLoss))
     }
 
+    /// Reads the value of `t.loss`. It is absent if the loss is low, and otherwise `*` or the name of the only peer.
     pub fn from_tag(value: Option<&str>) -> Self {
         match value {
             None => Self::Low,

@@ -1,8 +1,8 @@
 //! Which departed members must be kept, and which were forgotten recently.
 //!
 //! A member that has failed or left is *forgotten*, which removes it from the member list, after `forget_after` or by
-//! `picored forget`. That does not happen by itself while its address is published, because whoever removes the address
-//! must know whose it was.
+//! `picored forget`. `forget_after` does not apply while its address is published, because the node that removes the
+//! address must know whose it was. A forgotten member leaves a [`Tombstone`].
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -16,11 +16,12 @@ use crate::time::Instant;
 /// How long a tombstone lasts.
 pub(super) const TOMBSTONE_TIME: Duration = Duration::from_secs(24 * 3600);
 
+/// The members that must not be forgotten yet, and those that were forgotten recently.
 #[derive(Default)]
 pub(super) struct Retention {
     /// The members that are still published.
     pub kept: Vec<Rc<str>>,
-    /// Oldest first.
+    /// One entry for each recently forgotten member, oldest first.
     pub tombstones: VecDeque<Tombstone>,
 }
 
@@ -28,7 +29,9 @@ pub(super) struct Retention {
 pub(super) struct Tombstone {
     pub node: Rc<str>,
     pub addr: SocketAddr,
+    /// Its last *incarnation*, the counter that orders the messages about a member.
     pub incarnation: u32,
+    /// When the tombstone expires.
     pub until: Instant,
     /// When it was last pinged because a peer reported it alive.
     pub asked_at: Option<Instant>,
@@ -48,6 +51,8 @@ impl Retention {
         self.add_tombstone(now, Tombstone::new(&member.name, member.addr, member.incarnation, until));
     }
 
+    /// Adds a tombstone in place of any earlier one for that member, and drops the expired ones. A full list loses its
+    /// oldest.
     pub fn add_tombstone(&mut self, now: Instant, new: Tombstone) {
         self.tombstones.retain(|tombstone| tombstone.node != new.node && tombstone.until > now);
         if self.tombstones.len() >= limits::TOMBSTONES_MAX {
@@ -56,7 +61,7 @@ impl Retention {
         self.tombstones.push_back(new);
     }
 
-    /// `node` answered a ping.
+    /// Records that the forgotten member `node` has answered a ping.
     pub fn record_answer(&mut self, node: &str) {
         for tombstone in self.tombstones.iter_mut().filter(|tombstone| *tombstone.node == *node) {
             tombstone.answered = true;

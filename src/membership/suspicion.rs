@@ -1,8 +1,9 @@
 //! The time that a suspect has to *refute*, which is to announce that it is alive, before it is declared failed.
 //!
-//! The time begins at a maximum, and shrinks as other members confirm the suspicion (Lifeguard's LHA-Suspicion). `mult` is
-//! the setting `suspicion_mult`. With a `mult` of 4, a probe interval of 1 s and four to ten members, it is 24 s at first,
-//! about 11 s after one confirmation, and 4 s after two.
+//! The time begins at a maximum, and shrinks as other members confirm the suspicion (a rule from Lifeguard, an
+//! extension of the gossip protocol). An *accuser* is a member that has raised or confirmed the suspicion. `mult` is
+//! the setting `suspicion_mult`. With a `mult` of 4, a probe interval of 1 s and four to ten members, it is 24 s at
+//! first, about 11 s after one confirmation, and 4 s after two.
 
 use core::time::Duration;
 
@@ -15,9 +16,11 @@ const ACCUSERS_MAX: usize = 16;
 #[derive(Clone, Debug)]
 pub struct Suspicion {
     started: Instant,
+    /// The timeout once all wanted confirmations have arrived.
     min: Duration,
+    /// The timeout without any confirmation.
     max: Duration,
-    /// Confirmations that shorten the timeout.
+    /// How many confirmations bring the timeout down to `min`. Further ones do not count.
     pub wanted: u32,
     /// The accusers, including the first.
     accusers: Vec<Box<str>>,
@@ -28,6 +31,7 @@ impl Suspicion {
     /// Starts a suspicion raised by `from`. `members` is the cluster size, including this node.
     pub fn new(now: Instant, from: &str, members: usize, mult: u32, probe_interval: Duration) -> Self {
         let min = timeout_min(mult, members, probe_interval);
+        // As in memberlist, the Go library whose protocol this is, two fewer confirmations than `mult` are wanted.
         let mut wanted = mult.saturating_sub(2);
         // Neither the suspect nor the first accuser can confirm. If the others are too few, no confirmation is awaited.
         if members.saturating_sub(2) < wanted as usize {
@@ -69,13 +73,13 @@ impl Suspicion {
         self.deadline += gap;
     }
 
-    /// The first accuser does not count as a confirmation.
+    /// The number of confirmations so far. The first accuser does not count as one.
     pub fn confirmations(&self) -> u32 {
         (self.accusers.len() as u32).saturating_sub(1)
     }
 }
 
-/// memberlist's `SuspicionMaxTimeoutMult`, the same in all its profiles.
+/// The ratio of the longest timeout to the shortest (memberlist's `SuspicionMaxTimeoutMult`).
 const TIMEOUT_MAX_MULT: u32 = 6;
 
 /// The timeout before any of the wanted confirmations has arrived.
@@ -86,12 +90,13 @@ pub fn timeout_max(mult: u32, members: usize, probe_interval: Duration) -> Durat
 /// The timeout when all wanted confirmations came, or none is wanted.
 fn timeout_min(mult: u32, members: usize, probe_interval: Duration) -> Duration {
     let scale = (members.max(1) as f64).log10().max(1.0);
-    // memberlist util.go, suspicionTimeout: truncated to thousandths before multiplying.
+    // The scale is cut to three decimals, so that the result equals that of memberlist's `suspicionTimeout`.
     let thousandths = (scale * 1000.0) as u32;
     probe_interval * mult * thousandths / 1000
 }
 
-/// memberlist suspicion.go, remainingSuspicionTime: logarithmic between `max` and `min`.
+/// The timeout after so many `confirmations`. It falls from `max` to `min` on a logarithmic curve, so the first
+/// confirmation shortens it the most (memberlist's `remainingSuspicionTime`).
 fn timeout_after(confirmations: u32, wanted: u32, min: Duration, max: Duration) -> Duration {
     if confirmations == 0 || wanted == 0 {
         return if wanted == 0 { min } else { max };

@@ -1,6 +1,7 @@
 //! The member table: all members sorted by name, and the order in which they are probed.
 //!
-//! As SWIM prescribes, that order is random. Each member is probed once, and then the order is shuffled again.
+//! As the gossip protocol SWIM prescribes, that order is random. Each member is probed once, and then the order is
+//! shuffled again.
 
 use core::cell::Cell;
 use core::time::Duration;
@@ -19,11 +20,12 @@ pub(super) struct MemberTable {
     order: Vec<u16>,
     /// The position of the next probe in `order`.
     next: usize,
-    /// See [`MemberTable::count_current`].
+    /// The cached result of [`MemberTable::count_current`].
     current: Cell<Option<CachedCount>>,
 }
 
-/// The last result of [`MemberTable::count_current`]. It is valid for the same time and the same size of the table.
+/// The last result of [`MemberTable::count_current`]. It may be reused only while the time is still `at`, and the table
+/// still has `table_len` members.
 #[derive(Clone, Copy, Debug)]
 struct CachedCount {
     at: Instant,
@@ -63,6 +65,7 @@ impl MemberTable {
     /// Adds a new member at a random position of the probe order, as SWIM prescribes.
     pub fn insert(&mut self, member: Member, rng: &mut Rng) {
         let Err(at) = self.position(&member.name) else { return };
+        // The members from `at` on move up by one, so their indexes in the probe order must follow.
         if at < self.members.len() {
             for index in self.order.iter_mut().filter(|index| usize::from(**index) >= at) {
                 *index += 1;
@@ -114,10 +117,12 @@ impl MemberTable {
 
     /// Picks up to `count` distinct random members that match `wanted`.
     pub fn pick(&self, rng: &mut Rng, count: usize, wanted: impl Fn(&Member) -> bool) -> Vec<&Member> {
-        // This runs several times a second, and musl then keeps a few freed blocks of this size. Indexes keep those small.
+        // The list has indexes of two bytes, and not references. This runs several times a second, and musl's allocator
+        // keeps a few freed blocks of the list's size in memory, so the list should be small.
         let mut candidates: Vec<u16> = (0..self.members.len() as u16).collect();
         candidates.retain(|&index| wanted(&self.members[usize::from(index)]));
 
+        // Shuffle only the first `count` places.
         let count = count.min(candidates.len());
         for i in 0..count {
             let j = i + rng.below(candidates.len() - i);
@@ -126,8 +131,10 @@ impl MemberTable {
         candidates[..count].iter().map(|&index| &self.members[usize::from(index)]).collect()
     }
 
-    /// Counts the members that memberlist would still have in its table. The result is cached, because merging a table of
-    /// suspects asks once for each of them.
+    /// Counts the members that run, or have been gone for at most `dead_time`.
+    ///
+    /// The result is cached. A peer's member list may have many suspects, and merging it needs this count once for
+    /// each.
     pub fn count_current(&self, now: Instant, dead_time: Duration) -> usize {
         let table_len = self.members.len();
         if let Some(cached) = self.current.get()

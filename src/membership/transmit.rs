@@ -26,12 +26,13 @@ pub(super) struct Outbox {
     outgoing: VecDeque<(SocketAddr, Outgoing)>,
     /// Alive, suspect and dead messages. Serf's messages have their own queues.
     pub broadcasts: Broadcasts,
+    /// When broadcasts were last sent in packets of their own.
     pub last_gossip: Instant,
-    /// `None` while there is nothing to gossip.
+    /// When they are next sent. It is `None` while there is nothing to gossip.
     pub next_gossip: Option<Instant>,
-    /// Streams take their nonces from this counter too.
+    /// The counter for the nonces with which packets are encrypted. TCP connections use it too.
     pub nonces: Nonces,
-    /// Reused, so that a ping allocates nothing.
+    /// The buffer in which a packet is built. It is reused, so that a ping allocates nothing.
     pub builder: Builder,
 }
 
@@ -44,13 +45,14 @@ impl Outbox {
 /// A datagram that waits to be written.
 #[derive(Debug)]
 pub(super) enum Outgoing {
-    /// With `suspect`, the packet also accuses the member at that incarnation, so that it can refute at once.
+    /// Pings `node`. If `suspect` is set, the packet also tells that member that it is suspected at this incarnation,
+    /// so that it can refute that at once.
     Ping { node: Rc<str>, seq: u32, suspect: Option<u32> },
-    /// Asks a relay to ping `node`.
+    /// Asks a relay to ping `node` at `target`. With `nack`, the relay also reports if it gets no answer.
     IndirectPing { node: Rc<str>, target: WireAddr, seq: u32, nack: bool },
-    /// `asker` is the member that sent the ping.
+    /// Answers the ping with the sequence number `seq`. `asker` is the member that sent it.
     Ack { seq: u32, asker: Option<Rc<str>> },
-    /// A relayed ping got no answer.
+    /// Reports that a ping that we have sent as a relay got no answer.
     Nack { seq: u32 },
     /// A response to a Serf query.
     User { payload: Box<[u8]> },
@@ -79,6 +81,7 @@ impl Membership {
             let (to, outgoing) = self.outbox.outgoing.pop_front()?;
             self.outbox.builder.clear();
             self.write(to, &outgoing);
+            // Fill the rest of the packet with broadcasts, if any are waiting.
             if outgoing.takes_gossip() && self.has_news() {
                 self.piggyback(now);
             }
@@ -87,11 +90,13 @@ impl Membership {
             }
 
             let nonce = self.outbox.nonces.next();
-            // The CRC header is optional, and adds nothing to the UDP checksum and the GCM tag.
+            // `false` omits the protocol's optional CRC. UDP's checksum and the encryption already detect damaged
+            // packets.
             self.outbox.builder.finish(&self.envelope, nonce, false, buf);
             self.note_sent(to, true);
             self.counters.packets_out += 1;
             self.counters.bytes_out += buf.len() as u64;
+            // The queue of broadcasts may have changed, and with it the time of the next gossip.
             self.arm_gossip(now);
             self.deadline = self.earliest_deadline();
             return Some(to);
@@ -133,12 +138,14 @@ impl Membership {
         }
     }
 
+    /// Adds an ack to the packet, and a dead message if we list its recipient as dead or left.
     fn write_ack(&mut self, to: SocketAddr, seq: u32, asker: Option<&str>) {
+        // The payload tells a suspect or failed picored whether this ack goes to its advertised address.
         let payload = asker.map_or(&[][..], |asker| self.ack_payload(asker, to));
         self.outbox.builder.push_message(&Message::Ack(Ack { seq, payload }));
 
-        // Tell the asker if we consider it dead or left, so that it refutes at once. Lifeguard does that only for suspects.
-        // The state is read only now, because the ping's packet may also have carried the refutation.
+        // Tell the asker if we consider it dead or left, so that it refutes at once. Its state is read now, and not
+        // when the ping was handled, because a later message in the ping's packet may have been the refutation.
         if let Some(member) = asker.and_then(|name| self.table.get(name))
             && !member.state.is_running()
         {

@@ -1,12 +1,14 @@
-//! Version vectors, and the check that two tables can form one cluster.
+//! Version vectors, and the check that the members of two member lists can form one cluster.
 //!
 //! Each member announces a *version vector* (`vsn`) of six bytes. The first three are the lowest and the highest version of
 //! memberlist's protocol that it understands, and the version that it speaks. The last three say the same for the
 //! *delegate*, the application on top of memberlist, such as Serf.
 
-/// Whether `own` supports the member's protocol versions.
+/// Whether a node with the vector `own` understands the two versions that a member with the vector `vsn` speaks.
 pub fn speaks(vsn: &[u8; 6], own: &[u8; 6]) -> bool {
-    (own[0]..=own[1]).contains(&vsn[2]) && (own[3]..=own[4]).contains(&vsn[5])
+    let [min, max, _, delegate_min, delegate_max, _] = *own;
+    let [_, _, spoken, _, _, delegate_spoken] = *vsn;
+    (min..=max).contains(&spoken) && (delegate_min..=delegate_max).contains(&delegate_spoken)
 }
 
 /// Whether the version vector of an alive message is acceptable. Very old peers send none.
@@ -29,10 +31,12 @@ pub struct Versions<'a> {
 
 /// Checks that every member speaks a version that all alive members understand (memberlist's verifyProtocol).
 pub fn verify_protocol<'a>(all: impl Iterator<Item = Versions<'a>> + Clone) -> Result<(), Box<str>> {
+    // Check each half of the vector. The lowest version is at `base`, the highest at `base + 1`, and the spoken one at
+    // `base + 2`.
     for (base, what) in [(0, "protocol"), (3, "delegate protocol")] {
         let living = || all.clone().filter(|v| v.alive && v.known);
-        // All understand the versions from `min` to `max`. `oldest` has the lowest upper limit, and `newest` the highest
-        // lower one.
+        // Find the versions from `min` to `max` that all alive members understand. `oldest` is the member whose range
+        // ends first, and `newest` the one whose range begins last.
         let oldest = living().min_by_key(|v| v.vsn[base + 1]);
         let newest = living().max_by_key(|v| v.vsn[base]);
         let max = oldest.as_ref().map_or(u8::MAX, |v| v.vsn[base + 1]);
@@ -48,6 +52,7 @@ pub fn verify_protocol<'a>(all: impl Iterator<Item = Versions<'a>> + Clone) -> R
             )
             .into());
         }
+        // Every member, alive or not, must speak one of those versions.
         if let Some(v) = all.clone().find(|v| !(min..=max).contains(&v.vsn[base + 2])) {
             let (name, current) = (v.name, v.vsn[base + 2]);
             let text =

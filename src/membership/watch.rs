@@ -1,5 +1,5 @@
-//! Pings chosen suspects every second, directly and through relays, for the deadtime rule in `safety`. These pings affect
-//! neither the suspicion nor the health score. memberlist has no equivalent.
+//! Pings chosen suspects every second, directly and through relays, for the deadtime rule in `safety`. These pings
+//! affect neither the suspicion nor the health score. The pings of one suspect are called a *watch*.
 //!
 //! A *relay* is another member that is asked to ping the suspect. If it gets no ack either, it reports that with a *nack*.
 //! The deadtime rule takes a server out of DNS early if the pings stay unanswered and enough relays send nacks.
@@ -20,10 +20,12 @@ const ACK_TIME: Duration = Duration::from_millis(300);
 /// The fewest relays of one round. The rule needs recent nacks from a majority, so a large cluster uses half its members.
 const RELAYS_MIN: usize = 24;
 
-/// What the pings have shown about one suspect. It is dropped when the member refutes, or this process stalls.
+/// What the pings have shown about one suspect. It is dropped when the member denies the suspicion, or this process
+/// stalls.
 #[derive(Clone, Debug)]
 pub struct Watch {
     pub node: Rc<str>,
+    /// When the watch began.
     pub since: Instant,
     /// When the first of the unanswered pings was sent.
     pub silent_since: Instant,
@@ -34,7 +36,8 @@ pub struct Watch {
     last_round: Instant,
     /// When the round before the last was sent.
     previous_round: Instant,
-    /// When the last round counts as unanswered, or else when the next one is due.
+    /// When the watch next needs attention. That is first when the last round's pings count as unanswered, and after
+    /// that when the next round is due.
     deadline: Instant,
     /// The sequence number of all direct pings. They share one, so that a late ack counts too.
     seq: u32,
@@ -49,7 +52,8 @@ struct WatchRelay {
 }
 
 impl Watch {
-    /// When the last of the unanswered pings was sent. The member may have been back since.
+    /// When the last ping was sent that counts as unanswered. The silence is proven only up to then. A ping counts once
+    /// [`ACK_TIME`] has passed, and until then the round before it does.
     pub fn silent_until(&self, now: Instant) -> Instant {
         if now >= self.last_round + ACK_TIME { self.last_round } else { self.previous_round }
     }
@@ -117,7 +121,8 @@ impl Membership {
     }
 
     fn new_watch(&mut self, now: Instant, node: &Rc<str>) -> Watch {
-        // A suspicion follows a probe that failed. A watch that begins later knows nothing about the time before it.
+        // If the member has become suspect at this very moment, a probe has just failed, so the member has been silent
+        // for one probe interval. If the watch begins later, nothing is known about the time before it.
         let follows_probe = self.table.get(node).is_some_and(|member| member.since == now);
         let silent_since = if follows_probe { now - self.config.timing.probe_interval } else { now };
         Watch {
@@ -133,16 +138,19 @@ impl Membership {
         }
     }
 
+    /// Sends one round of pings: one directly to the suspect, and a request to each of some random relays.
     fn ping_watched(&mut self, Watch { node, seq, relays, .. }: &mut Watch) {
         let Some(member) = self.table.get(node) else { return };
         let (addr, target, suspect) = (member.addr, member.wire_addr(), Some(member.incarnation));
         self.send(addr, Outgoing::Ping { node: node.clone(), seq: *seq, suspect });
+        // Pick the relays among the members that can send nacks.
         let me = &self.config.node;
         let count = (self.members().len() / 2).max(RELAYS_MIN);
         let picked = self
             .table
             .pick(&mut self.rng, count, |m| m.state == State::Alive && m.name != *me && sends_nacks(m));
         for (name, to) in picked.iter().map(|relay| (relay.name.clone(), relay.addr)).collect::<Vec<_>>() {
+            // A relay keeps its sequence number over all rounds.
             let known = relays.iter().find(|relay| relay.node == name).map(|relay| relay.seq);
             let seq = known.unwrap_or_else(|| self.prober.next_seq());
             if known.is_none() {

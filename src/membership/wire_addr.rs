@@ -1,7 +1,8 @@
 //! A member's address as the gossip protocol encodes it.
 //!
-//! An IPv4 address has two forms: its 4 bytes, or 16 bytes in which it is *mapped* into IPv6 (`::ffff:192.0.2.1`).
-//! memberlist compares the bytes, so we must send each address in the form in which we have received it.
+//! An IPv4 address has two forms: its 4 bytes, or 16 bytes in which it is *mapped* into IPv6 (`::ffff:192.0.2.1`). Serf
+//! agents use the library memberlist, which compares the bytes, so we must send each address in the form in which we
+//! have received it.
 
 use core::net::{IpAddr, SocketAddr};
 
@@ -16,6 +17,7 @@ pub(super) struct WireAddr {
 }
 
 impl WireAddr {
+    /// With `mapped`, an IPv4 address gets the 16-byte form.
     pub fn new(addr: SocketAddr, mapped: bool) -> Self {
         let ip = match addr.ip() {
             IpAddr::V4(v4) => v4.to_ipv6_mapped(),
@@ -32,6 +34,7 @@ impl WireAddr {
         }
     }
 
+    /// The 4 or 16 bytes that are sent.
     pub fn bytes(&self) -> &[u8] {
         if self.is_short { &self.octets[12..] } else { &self.octets }
     }

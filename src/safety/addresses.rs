@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::encoding::packed::packed;
 
-/// An address and the node that it belongs to. A fallback address has an empty node name.
+/// An address and the node that it belongs to. A *fallback* address, which the setting `all_down` lists for the time
+/// when too few servers are up, has an empty node name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "(IpAddr, Rc<str>)", into = "(IpAddr, Rc<str>)")]
 pub struct Address {
@@ -37,6 +38,7 @@ pub fn has_node(set: &[Address], node: &str) -> bool {
     set.iter().any(|address| *address.node == *node)
 }
 
+/// The addresses of both sets. If both have an address, the entry from `first` stays.
 pub fn union(first: &[Address], second: &[Address]) -> Vec<Address> {
     sorted([first, second].concat())
 }

@@ -15,13 +15,16 @@ pub struct Config {
     pub witness: Vec<Target>,
     /// How many witnesses must answer.
     pub witness_min: usize,
-    /// How long exactly half of the voters wait before they act.
+    /// How long a node waits before it acts if exactly half of the voters are alive.
     pub half_delay: Duration,
-    /// The deadtime rule also applies to a pair, and then ends `half_delay` early.
+    /// Whether the deadtime rule also applies in a cluster of two. If it finds the other server silent, this node acts
+    /// without waiting for `half_delay`.
     pub pair_deadtime: bool,
-    /// The configuration has `nodes`, so all servers are meant to have the same file.
+    /// The configuration has the setting `nodes`, which lists all servers. They are then all meant to have the same
+    /// file.
     pub has_nodes: bool,
-    /// How long a minority waits before it acts, or `None` if it never does.
+    /// How long a node waits before it acts if fewer than half of the voters are alive, or `None` if it never acts
+    /// then.
     pub minority_delay: Option<Duration>,
     pub on_no_quorum: OnNoQuorum,
     /// How long a failed member's addresses stay in DNS.
@@ -32,17 +35,22 @@ pub struct Config {
     pub settle: Duration,
     /// The percentage of addresses that may be removed within 5 min. `None` turns the rule off.
     pub max_remove: Option<u8>,
-    /// Servers that are kept in maintenance if they come back.
+    /// The names of former servers. If one of them comes back, it is kept in maintenance.
     pub retired: Vec<Box<str>>,
+    /// The protections that the operator has chosen to do without.
     pub without: Vec<Waiver>,
 }
 
 names! {
     /// A protection that the operator does without. picored then does not warn about it.
     pub enum Waiver {
+        /// Passing a site's visitors to another server while its application fails.
         HandOver = "hand-over",
+        /// Passing a CA's challenge on to the other servers.
         Relay = "relay",
+        /// The warning about servers whose `nodes`, checks or alerts differ.
         SameSetup = "same-setup",
+        /// The warning about DNS records of a site's names that get no failover.
         AllRecords = "all-records",
     }
 }
@@ -50,6 +58,7 @@ names! {
 names! {
     /// What a node without quorum does.
     pub enum OnNoQuorum {
+        /// Changes nothing.
         Freeze = "freeze",
         /// Removes only its own addresses.
         WithdrawSelf = "withdraw_self",

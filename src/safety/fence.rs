@@ -13,10 +13,11 @@ use crate::safety::ranking::Instance;
 /// The input of the fence rule for one app.
 pub struct App<'a> {
     pub me: &'a str,
-    /// Whether the node rules, including quorum, let this node act.
+    /// Whether the safety rules for the whole node, such as the quorum, let this node act.
     pub may_act: bool,
     /// A check is down because of the status or the body that it gets, and not because of a timeout or a closed port.
     pub answers_wrongly: bool,
+    /// The app on all servers, this one among them.
     pub instances: &'a [Instance],
     /// The published set of the app's first shared job.
     pub published: &'a [Address],
@@ -33,8 +34,11 @@ impl App<'_> {
         let own = self.instances.iter().find(|server| *server.node == *self.me && is_down_by_checks(server));
         let Some(own) = own else { return Vec::new() };
 
-        // A server that is forced up says nothing about its health.
+        // A fit server is alive and up, and fails no requests. One that the operator has forced up may be broken, so it
+        // is not fit.
         let is_fit = |it: &Instance| takes_more_visitors(it) && !it.forced && !may_share_fault(it, own);
+        // A substitute's address is not one of ours, is of a family (IPv4 or IPv6) that we have too, and belongs to a
+        // fit server.
         let can_substitute = |address: &&Address| {
             !own.addrs.contains(&address.addr)
                 && own.addrs.iter().any(|addr| addr.is_ipv4() == address.addr.is_ipv4())
@@ -44,16 +48,19 @@ impl App<'_> {
     }
 }
 
+/// Whether the server's checks have found it down, and the operator has neither forced that nor set maintenance.
 fn is_down_by_checks(server: &Instance) -> bool {
     server.effective() == AppState::Down && !server.forced
 }
 
-/// Whether `other` may have the same fault as this server: it may just have failed, or its page lacks the text too.
+/// Whether `other` may have the same fault as this server, `own`. That is so if `other` is suspected or has just failed
+/// a check. It is also so if the pages of both lack the text that the checks look for (`Mismatch`).
 fn may_share_fault(other: &Instance, own: &Instance) -> bool {
     other.may_have_failed() || (other.report.lacks_text && own.verdict() == Verdict::Mismatch)
 }
 
-/// The ports at which this node is known to serve an app. The fence of another app leaves them open.
+/// The ports at which this node is known to serve an app: those of its checks, and that of its `verify` setting. When
+/// this server refuses the visitors of another app, it leaves these ports open.
 pub fn ports(app: &check::Config, policy: &AppPolicy) -> Vec<u16> {
     let mut ports: Vec<u16> =
         app.checks.iter().filter_map(|check| Some(check.target.addr()?.port())).collect();

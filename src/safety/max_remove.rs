@@ -7,12 +7,14 @@ use super::addresses::{Addresses, difference, union};
 use super::{Decision, Reason};
 use crate::time::{Instant, earliest};
 
+/// The time over which removals add up.
 pub const WINDOW: Duration = Duration::from_secs(300);
 
 /// The sets that one job has had published within [`WINDOW`], oldest first.
 #[derive(Debug, Default)]
 pub struct RemovalHistory(VecDeque<RecentSet>);
 
+/// A set that is published, or was within the window.
 #[derive(Debug)]
 struct RecentSet {
     addresses: Addresses,
@@ -21,7 +23,8 @@ struct RecentSet {
 }
 
 impl RemovalHistory {
-    /// Keeps every published address if `decision` would bring the recent removals above `percent`.
+    /// Cancels all removals in `decision` if they would bring the removals within the window above `percent`. The
+    /// addresses that it would remove are then desired again, and listed as held.
     pub fn limit(&mut self, now: Instant, percent: u8, published: &Addresses, decision: &mut Decision) {
         self.note(now, published);
         let Some(desired) = &decision.desired else { return };
@@ -30,6 +33,7 @@ impl RemovalHistory {
         let recent = self.0.iter().fold(Vec::new(), |all, set| union(&all, &set.addresses));
         let leaving = difference(&recent, desired).len();
         let of = self.0.iter().map(|set| set.addresses.len()).max().unwrap_or(0);
+        // The addresses that this decision would remove.
         let held = difference(published, desired);
         if held.is_empty() || leaving * 100 <= of * usize::from(percent) {
             return;
@@ -39,6 +43,7 @@ impl RemovalHistory {
         decision.desired = Some(union(desired, &held).into());
         decision.held.extend(held.into_iter().map(|address| (address, reason.clone())));
         decision.guard = Some(reason);
+        // Decide again when the oldest set leaves the window.
         let oldest_expires = self.0.front().and_then(|set| Some(set.replaced_at? + WINDOW));
         decision.until = earliest([decision.until, oldest_expires]);
     }

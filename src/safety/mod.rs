@@ -44,15 +44,19 @@ pub use voters::Saved;
 /// An app's settings for the safety rules.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AppPolicy {
+    /// How many servers must be up for failed ones to be removed as usual.
     pub min_up: MinUp,
+    /// What to publish while fewer are up.
     pub all_down: AllDown,
     /// How to probe whether a failed node still serves the app, if that is possible.
     pub verify: Option<Rc<Verify>>,
     /// How long a member must be back after a failure before its address is published again.
     pub hold_up: Duration,
-    /// The settings of the outside rule, which needs `verify`. `None` turns the rule off.
+    /// The settings of the outside rule, by which observers probe each server's public endpoint. It needs `verify`.
+    /// `None` turns the rule off.
     pub outside: Option<outside::Outside>,
-    /// The settings of the backup rule. With `None`, every good server is published.
+    /// The settings of the backup rule, which publishes at most `publish_max` servers and keeps the rest as *backups*.
+    /// With `None`, there is no such limit.
     pub backup: Option<ranking::backup::Backup>,
 }
 
@@ -62,6 +66,8 @@ impl AppPolicy {
         self.backup.as_ref().is_some_and(|backup| backup.publish_max == 1)
     }
 
+    /// The primary that the configuration names: the first entry of the setting `prefer`, if one server is published at
+    /// a time.
     pub fn named_primary(&self) -> Option<&str> {
         self.backup.as_ref()?.named_primary()
     }
@@ -70,15 +76,18 @@ impl AppPolicy {
         self.backup.as_ref().is_some_and(|backup| backup.standby == ranking::backup::Standby::ReadOnly)
     }
 
-    /// The entries of the `copy` setting.
+    /// The entries of the `copy` setting, which lists the data that a standby copies from the primary.
     pub fn copied(&self) -> &[Box<str>] {
         self.backup.as_ref().map_or(&[], |backup| &backup.copy)
     }
 
+    /// How long a standby keeps the data that a newer copy has replaced.
     pub fn copy_retention(&self) -> Duration {
         self.backup.as_ref().map_or(Duration::ZERO, |backup| backup.copy_retention)
     }
 
+    /// Who copies the data to the standbys. Without a `copy` setting, picored knows nothing about it. An `age:` entry
+    /// names a program that watches the operator's own copy. With any other entry, picored makes the copies.
     pub fn copying(&self) -> Copying {
         match self.copied().first() {
             None => Copying::Unknown,
@@ -88,9 +97,11 @@ impl AppPolicy {
     }
 }
 
-/// How many good instances there must be for a change.
+/// The setting `min_up`: how many instances must be up and reachable. With fewer, [`AllDown`] decides what is
+/// published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MinUp {
+    /// A fixed number.
     Count(u32),
     /// A share of the app's known nodes that are not in maintenance, rounded up.
     Percent(u8),
@@ -99,11 +110,16 @@ pub enum MinUp {
 /// What to publish when fewer than `min_up` instances are up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AllDown {
-    /// The default. It is like `Keep`, but a server that answers replaces a dead one.
+    /// The default. It is like `Keep`, except while no server at all is up. Then those that fail in the least bad way
+    /// are published, so a server that answers with errors replaces a dead one.
     Best,
+    /// Remove nothing: the published addresses stay.
     Keep,
+    /// Publish all servers that have not left and are not in maintenance.
     All,
+    /// Publish no address.
     Empty,
+    /// Publish these addresses instead.
     Fallback(Vec<IpAddr>),
 }
 
@@ -118,7 +134,8 @@ pub struct Decision {
     pub held: Vec<(Address, Reason)>,
     /// Addresses that only `publish_max` keeps out.
     pub backups: Vec<(Address, Reason)>,
-    /// What `withdraw_self` publishes now, if it applies.
+    /// The set without this node's addresses. It is set only if this node has lost the quorum, and `on_no_quorum:
+    /// withdraw_self` lets it remove itself.
     pub withdrawal: Option<Addresses>,
     /// When a hold ends, so that the decision must be made again.
     pub until: Option<Instant>,
@@ -130,6 +147,7 @@ impl Decision {
         addresses::has_node(self.desired.as_deref().unwrap_or_default(), node)
     }
 
+    /// Whether only `publish_max` keeps `node` out of the desired set.
     pub fn is_backup(&self, node: &str) -> bool {
         self.backups.iter().any(|(address, _)| *address.node == *node)
     }

@@ -10,27 +10,32 @@ use crate::check::attempt::{Body, Extras, HttpTarget, Target, Tls, host_of};
 pub enum Verify {
     /// An accepted connection counts as an answer.
     Tcp { port: u16 },
-    /// Repeats a check's request, which tells the app from an unrelated server that took over the address. `host` is
-    /// the Host header and defaults to the address.
+    /// Repeats the HTTP request of one of the app's checks. Unlike an open port, the right answer shows that this is
+    /// still the app, and not an unrelated server that has taken over the address.
     Http {
         port: u16,
+        /// The Host header. It defaults to the address.
         host: Option<Box<str>>,
         path: Box<str>,
+        /// The accepted status codes.
         status: Vec<u16>,
+        /// What the check demands of the response's body.
         body: Body,
+        /// The less common parts of the request, such as additional headers.
         extras: Extras,
+        /// Set for HTTPS.
         tls: Option<Box<Tls>>,
     },
 }
 
 impl Verify {
-    /// The endpoint's port at `addr`.
+    /// A target that only connects to the endpoint's port at `addr`.
     pub fn port_at(&self, addr: IpAddr) -> Target {
         let (Self::Tcp { port } | Self::Http { port, .. }) = self;
         Target::Tcp(SocketAddr::new(addr, *port))
     }
 
-    /// The endpoint at `addr`.
+    /// A target for the full probe at `addr`, with the HTTP request if there is one.
     pub fn target(&self, addr: IpAddr) -> Target {
         match self {
             Self::Tcp { port } => Target::Tcp(SocketAddr::new(addr, *port)),

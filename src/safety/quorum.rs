@@ -22,8 +22,10 @@ pub struct ProbeResults<'a> {
     pub witnesses: &'a dyn Fn(Instant) -> usize,
     /// The number of witnesses that could not be probed or have no result yet.
     pub untried: usize,
-    /// Returns whether a missing node still serves.
+    /// Returns the result of probing a missing node's apps at their public addresses, which shows whether it still
+    /// serves.
     pub tried: &'a dyn Fn(&str) -> Probe,
+    /// In a pair: what the deadtime rule has found out about the other server, if anything.
     pub partner: Option<Partner>,
 }
 
@@ -37,9 +39,9 @@ pub enum Partner {
 /// Tracks how long the majority has been missing.
 #[derive(Debug, Default)]
 pub struct Quorum {
-    /// The current case and when it began.
+    /// While there is no majority: whether a half or a minority is alive, and since when.
     lost: Option<(Case, Instant)>,
-    /// When the delay is over.
+    /// When `half_delay` or `minority_delay` ends, while one of them is running.
     due: Option<Instant>,
 }
 
@@ -53,11 +55,15 @@ enum Case {
 impl Quorum {
     /// Applies both rules. Also starts or resets the delay.
     pub fn check(&mut self, now: Instant, config: &Config, votes: &Votes, probes: &ProbeResults) -> MayAct {
-        // The deadtime rule has newer evidence than the probes of this one.
+        // In a pair, the deadtime rule's finding about the partner overrides the result of the votes, because it is
+        // newer.
         match (self.check_votes(now, config, votes, probes), probes.partner, votes.missing.first()) {
-            // Silent witnesses outweigh a silent partner, because this node may have lost its own network since.
+            // If too few witnesses answer, the partner's silence proves nothing: this node may have lost its own
+            // network.
             (Err(reason @ Reason::WitnessSilent { .. }), ..) => Err(reason),
+            // The partner is silent, so this node acts without waiting.
             (Err(_), Some(Partner::Silent), _) => Ok(()),
+            // The votes would let this node act, but the missing partner still serves, and may be acting too.
             (Ok(()), Some(Partner::Serves), Some(node)) if config.quorum => {
                 Err(Reason::MissingServes { node: node.clone() })
             }
@@ -65,10 +71,12 @@ impl Quorum {
         }
     }
 
+    /// Decides by the votes, the delays and the witnesses, without the shortcut for a pair.
     fn check_votes(&mut self, now: Instant, config: &Config, votes: &Votes, probes: &ProbeResults) -> MayAct {
         self.due = None;
         let is_enough = !config.quorum || votes.has_majority();
-        // Any majority resets the delay, even one that needs suspects. If it is lost again, other servers may be missing.
+        // Any majority resets the delay, even one that depends on suspects. If the majority is then lost again,
+        // different servers may be missing, and the delay must run in full for them.
         self.lost = self.lost.filter(|_| !is_enough);
         if config.quorum && depends_on_suspects(votes) {
             let (alive, suspects, voters) = (votes.alive, votes.suspects, votes.servers());
@@ -77,6 +85,7 @@ impl Quorum {
         if is_enough {
             return Ok(());
         }
+        // There is no majority. The delay begins anew whenever a half becomes a minority, or the reverse.
         let case = if votes.is_half() { Case::Half } else { Case::Minority };
         let since = match self.lost {
             Some((before, since)) if before == case => since,
@@ -84,6 +93,7 @@ impl Quorum {
         };
         self.lost = Some((case, since));
         let (alive, voters, missing) = (votes.alive, votes.servers(), votes.missing_text());
+        // A minority without `minority_delay` never acts, and nobody acts without witnesses.
         let delay = if votes.is_half() { Some(config.half_delay) } else { config.minority_delay };
         let Some(delay) = delay else {
             if votes.awaits_new_servers() {
@@ -94,6 +104,7 @@ impl Quorum {
         if config.witness.is_empty() {
             return Err(Reason::NoWitness { alive, voters, missing });
         }
+        // Wait for the delay, and then go by the probes.
         self.due = Some(since + delay).filter(|&at| at > now);
         if self.due.is_some() {
             return Err(Reason::Waiting { alive, voters, missing });
@@ -112,16 +123,17 @@ impl Quorum {
     }
 }
 
-/// Whether `withdraw_self` may remove this node's addresses. The loss of quorum must be definite. The half with the
-/// lowest name never withdraws, whether or not the other half answers.
+/// Whether the setting `on_no_quorum: withdraw_self` may remove this node's addresses. `found` is the result of
+/// [`Quorum::check`], and must say that the quorum is definitely lost. Of two halves, the one that has the voter whose
+/// name sorts first never withdraws.
 pub fn may_withdraw(found: &MayAct, votes: &Votes) -> bool {
     found.as_ref().is_err_and(Reason::is_no_quorum) && votes.may_withdraw()
 }
 
 /// Whether this side has its majority, or its half, only if suspected members are counted.
 fn depends_on_suspects(votes: &Votes) -> bool {
-    // Suspects must not complete a half either. A server can count twice, by name and by an address that never
-    // answered, and then an apparent half is a minority.
+    // A half counts only if none of its members is suspected. It is fragile anyway: one server can have two votes,
+    // under its name and under an address that never answered, so what looks like a half may really be a minority.
     if votes.is_half() {
         votes.suspects > 0
     } else {
@@ -132,6 +144,7 @@ fn depends_on_suspects(votes: &Votes) -> bool {
 /// The witness rule. Answers from before `since` do not count, because this node may have lost its own uplink then.
 fn check_witnesses(config: &Config, probes: &ProbeResults, since: Instant, missing: Box<str>) -> MayAct {
     let (answered, needed) = ((probes.witnesses)(since), config.witness_min);
+    // The witnesses that have no result yet could still make up the number.
     if answered < needed && answered + probes.untried >= needed {
         return Err(Reason::WitnessNotTried { answered, needed, missing });
     }

@@ -1,7 +1,10 @@
 //! The reasons that the safety rules return when they prevent or alter a change. `reason_text.rs` has their messages.
 //!
-//! The word before the colon in a variant's comment names its rule. The counts mean the same in all variants: `alive` of
-//! the `voters` run, and `missing` names the others. `good` servers count as up, and `min_up` asks for `needed`.
+//! The word before the colon in a variant's comment names its rule. Several variants share these fields:
+//!
+//! - `voters` is the number of voters, `alive` is how many of them run, and `missing` names the others.
+//! - `good` is the number of servers that count as up, and `needed` is the number that the setting `min_up` asks for.
+//! - For witnesses, `answered` is how many have answered, and `needed` is how many must.
 
 use core::net::SocketAddr;
 use std::rc::Rc;
@@ -10,9 +13,9 @@ use std::rc::Rc;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     // Why this node may not act at all.
-    /// Settle: some configured peers were not reached, and `settle` has not passed.
+    /// Settle: some configured peers were not reached, and the time `settle` has not passed since the start.
     Settling,
-    /// Settle: the majority is back, but no push/pull has completed since.
+    /// Settle: the majority is back, but this node has not exchanged member lists with a peer since.
     SettlingAgain,
     /// Settle: a local app has no check result yet.
     NoLocalResult { app: Box<str> },
@@ -24,7 +27,7 @@ pub enum Reason {
     Stalled,
     /// Self-check: the system refuses to send to at least half of the other members.
     CannotSend { unsendable: usize, others: usize },
-    /// Self-check: Lifeguard's health score is too high.
+    /// Self-check: this node's pings go unanswered too often, so its health score (0 is best, 7 worst) is too high.
     Unhealthy { score: u32 },
     /// Witness: there is no majority, and no witness is configured.
     NoWitness { alive: usize, voters: usize, missing: Box<str> },
@@ -60,7 +63,7 @@ pub enum Reason {
     StillServes { node: Rc<str> },
     /// Verify: the node cannot start a check, and no probe of its public endpoint has failed.
     Untried { node: Rc<str> },
-    /// Rollout: the node's file no longer has the app, and no probe of its public endpoint has failed.
+    /// Rollout: the node's configuration file no longer has the app, and no probe of its public endpoint has failed.
     Dropped { node: Rc<str> },
     /// Verify: the node's tags are too long for gossip and could not be fetched. No probe of its public endpoint has
     /// failed.
@@ -78,7 +81,7 @@ pub enum Reason {
     /// The node has a private address and no `publish` setting, while others have public addresses.
     PrivateAddress { node: Rc<str> },
     /// Backup: the servers in `first` fill `publish_max`. With `is_less_steady`, this one has failed more recently than
-    /// they.
+    /// those servers.
     Backup { first: Rc<[Rc<str>]>, is_less_steady: bool },
     /// Stranger: the server is published, but this node never saw it alive.
     Stranger { node: Rc<str> },
@@ -91,17 +94,17 @@ pub enum Reason {
     LastIpv4 { node: Rc<str> },
 
     // Why the set as a whole differs from the servers that are up.
-    /// min_up with `keep`: the published addresses stay.
+    /// min_up: too few servers are up, and the setting `all_down` keeps the published addresses.
     KeepLast { good: usize, needed: usize },
     /// min_up: no server passes its checks, so those of the best rank are published.
     BestRank,
-    /// min_up with `keep`: no published addresses are known, so nothing runs.
+    /// min_up: `all_down` would keep the addresses, but no published addresses are known, so nothing runs.
     NothingToKeep { good: usize, needed: usize },
-    /// min_up with `all` or `empty`.
+    /// min_up: too few servers are up, and `all_down` is `all` or `empty`.
     MinUp { good: usize, needed: usize },
-    /// min_up with fallback addresses.
+    /// min_up: too few servers are up, so the fallback addresses that `all_down` lists are published.
     Fallback { good: usize, needed: usize },
-    /// max_remove: too many addresses would be removed within 5 min.
+    /// max_remove: `leaving` out of `of` addresses would be removed within 5 min, which is more than `percent`.
     TooMany { leaving: usize, of: usize, percent: u8 },
 }
 

@@ -5,8 +5,8 @@ use core::fmt;
 
 use super::reason::Reason;
 
-/// The advice about missing servers. It is cautious because a node that is cut off also misses healthy servers, which must
-/// not be forgotten.
+/// The advice about missing servers. It is cautious, because healthy servers also look missing to a node that is cut
+/// off. The operator must not remove those with `picored forget`.
 const GONE: &str = "check the missing servers (`picored ping NAME`, `picored join ADDR`). Only if one is gone for good, \
      run `picored forget NAME`, or remove its address from \"join\" or \"nodes\"";
 

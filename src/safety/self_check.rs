@@ -12,13 +12,15 @@ use crate::time::Instant;
 
 /// The health score up to which a node may act (Lifeguard's goes to 7).
 pub const SCORE_MAX: u32 = 4;
-/// How many probe rounds must end without a new fault. The first does not count as clean, because it began before the
-/// fault.
+/// How many probe rounds must end after a fault. The first was already running when the fault showed, so only the
+/// second is clean.
 const ROUNDS: u64 = 2;
 
+/// The state of the rule.
 #[derive(Debug)]
 pub struct SelfCheck {
     probe_interval: Duration,
+    /// The last fault, while it still keeps this node from acting.
     failure: Option<FailedSelfCheck>,
 }
 
@@ -55,8 +57,11 @@ impl SelfCheck {
         }
     }
 
+    /// The most important fault that `evidence` shows, if any. `namesake` is another server with this node's name, and
+    /// `unreachable_at` is this node's address if the peers cannot reach it there.
     fn find_fault(evidence: &Evidence, late: bool) -> Option<Reason> {
         let Evidence { score, others, unsendable, namesake, unreachable_at, .. } = *evidence;
+        // A namesake comes first, because it would also explain why the peers do not reach this node.
         if namesake.is_none()
             && let Some(addr) = unreachable_at
         {
@@ -66,6 +71,7 @@ impl SelfCheck {
         match namesake {
             Some(addr) => Some(Reason::NameConflict { addr }),
             None if late => Some(Reason::Stalled),
+            // The system refuses to send to at least half of the `others`, the other running members.
             None if others > 0 && unsendable * 2 >= others => Some(Reason::CannotSend { unsendable, others }),
             // Without members to probe, the score cannot recover and means nothing.
             None if others > 0 && score > SCORE_MAX => Some(Reason::Unhealthy { score }),

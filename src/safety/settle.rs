@@ -6,9 +6,10 @@ use core::time::Duration;
 use super::Reason;
 use crate::time::Instant;
 
-/// The longest wait for a push/pull after the majority returns.
+/// The longest wait for a *push/pull*, an exchange of member lists with a peer, after the majority has returned.
 pub const AGAIN_MAX: Duration = Duration::from_secs(5);
 
+/// Whether this node is still waiting for its peers' state.
 #[derive(Debug)]
 pub struct Settle {
     phase: Phase,
@@ -20,13 +21,14 @@ pub struct Settle {
 enum Phase {
     /// Waiting for peers after the start, until this deadline.
     First(Instant),
+    /// Not waiting.
     Done,
     /// Waiting for a push/pull after the majority returned, until this deadline.
     Again(Instant),
 }
 
 impl Settle {
-    /// `until` is the start time plus `settle`.
+    /// `until` is the end of the first wait: the start time plus the setting `settle`.
     pub fn new(until: Instant) -> Self {
         Self { phase: Phase::First(until), had_majority: None }
     }

@@ -1,4 +1,6 @@
 //! Writes this node's own tags: builds the entries, encodes them for gossip, and says how many bytes they take.
+//!
+//! *Metadata* is the encoded form that gossip carries: one type byte, followed by a map in the format MessagePack.
 
 use super::Name;
 use crate::wire::serf;
@@ -20,14 +22,14 @@ pub fn encode(entries: &[Entry]) -> Vec<u8> {
 
 /// The bytes that the entries take as metadata.
 pub fn size(entries: &[Entry]) -> usize {
-    // The type byte, and MessagePack's head of a map.
+    // One type byte, and the map's header, which has one byte, or three from 16 entries on.
     let head = if entries.len() < 16 { 2 } else { 4 };
     head + entries.iter().map(size_of).sum::<usize>()
 }
 
 /// The bytes that one entry adds.
 pub fn size_of((name, value): &Entry) -> usize {
-    // MessagePack's head of a string has one byte, or three from 32 bytes on.
+    // The header of a string has one byte, or three from 32 bytes on.
     let with_head = |text: &str| text.len() + if text.len() < 32 { 1 } else { 3 };
     with_head(name) + with_head(value)
 }
@@ -40,11 +42,11 @@ pub(super) fn sorted<'a>(tags: &mut dyn Iterator<Item = (&'a str, &'a str)>) -> 
     sorted
 }
 
-/// A character that looks like a comma, and replaces commas in free text. Scripts for Serf split a member's tags at real
-/// ones.
+/// A character that looks like a comma, and replaces commas in free text. Event scripts that were written for Serf get
+/// a member's tags as one list, and split it at each real comma.
 const COMMA: &str = "\u{201A}";
 
-/// Free text as the value of a `w.*` tag.
+/// Makes free text, such as the reason for a failure, safe as the value of a tag.
 pub fn from_text(text: &str) -> String {
     text.replace(',', COMMA)
 }

@@ -37,6 +37,7 @@ impl Membership {
         }
     }
 
+    /// Begins an attempt. An address is contacted directly, and a host name is looked up first.
     fn start_attempt(&mut self, now: Instant, index: usize) {
         let targets = &mut self.joins.targets;
         targets[index].next_addr = 0;
@@ -53,16 +54,20 @@ impl Membership {
         targets[index].phase = JoinPhase::Resolving(id);
     }
 
-    /// Takes the result of a lookup. If `addresses` is empty, `error` says why. See also [`super::THIS_MACHINE`].
+    /// Takes the result of a lookup. If `addresses` is empty, `error` says why. If the name is this machine's own, the
+    /// list also contains the marker [`super::THIS_MACHINE`].
     pub fn handle_resolved(&mut self, now: Instant, id: ResolveId, addresses: &[IpAddr], error: &str) {
         self.begin_input(now);
         match self.joins.targets.iter().position(|join| join.phase == JoinPhase::Resolving(id)) {
             Some(index) => self.target_resolved(now, index, addresses, error),
+            // No target waits for this lookup, so it may belong to a `picored join`.
             None => self.operator_join_resolved(now, id, addresses, error),
         }
         self.finish_input(now);
     }
 
+    /// Stores the addresses that the lookup of a target has found, and contacts the first if they lead to other
+    /// servers.
     fn target_resolved(&mut self, now: Instant, index: usize, addresses: &[IpAddr], error: &str) {
         let result = self.classify_lookup(&self.joins.targets[index].target, addresses, error);
         let join = &mut self.joins.targets[index];
@@ -78,16 +83,20 @@ impl Membership {
         if !addresses.is_empty() {
             join.addrs = other_addrs(addresses, *port, self.config.advertise);
         }
+        // The targets must be matched with the members again at the end of this input.
         self.joins.needs_review = true;
         match join.leads_to {
             LeadsTo::Others => self.join_next_address(now, index),
             LeadsTo::ThisNode => join.phase = JoinPhase::Idle,
+            // The name has given only this node's address, but a later lookup may give others, as round-robin DNS does.
             LeadsTo::ThisNodeSoFar => join.back_off(now, &mut self.rng),
         }
     }
 
-    /// Starts a push/pull with the next address at which no member is known to run, or ends the attempt. The attempt
-    /// continues after a success, because four nodes behind one name could otherwise form two pairs.
+    /// Starts a push/pull with the next address at which no member is known to run, or ends the attempt.
+    ///
+    /// The attempt continues even after a success. Suppose that one name has the addresses of four nodes. If each
+    /// stopped at its first success, they could form two pairs that never meet.
     fn join_next_address(&mut self, now: Instant, index: usize) {
         let join = &mut self.joins.targets[index];
         join.phase = JoinPhase::Idle;
@@ -116,8 +125,10 @@ impl Membership {
         error: Option<JoinError>,
     ) {
         let join = &mut self.joins.targets[index];
+        // True if both this exchange and the previous one with that address have succeeded.
         let is_repeat = join.results.record_exchange(&join.addrs, to, error.clone());
         if error.is_none() {
+            // Tells the cluster that this node has joined, unless that was done before.
             self.announce_first_join();
         }
         self.join_next_address(now, index);
@@ -125,7 +136,9 @@ impl Membership {
             self.joins.targets[index].back_off(now, &mut self.rng);
         }
         self.joins.needs_review = true;
-        // A target behind a NAT is retried forever. Reporting each success as a join would flood the event log.
+        // A server behind a NAT advertises another address than the target's. So no member is ever found at the target,
+        // and it is retried forever. Only the first of those successes is reported as a join, or they would flood the
+        // log.
         self.events.push_back(Event::Synced {
             addr: to,
             join: !is_repeat,

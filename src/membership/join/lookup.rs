@@ -12,6 +12,7 @@ use crate::membership::{Config, Membership, Target};
 /// A marker in the result of a lookup: the name is this machine's, and so are the addresses before the marker.
 pub const THIS_MACHINE: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
+/// The error for a name that resolves to this machine's loopback address, although it is not this machine's name.
 const STALE_HOSTS_ENTRY: &str =
     "it resolves to this server, which has another name: correct it in /etc/hosts";
 
@@ -26,11 +27,13 @@ impl Membership {
         let Target::Name { host, port } = target else { return Err(error) };
         let own_addr = self.config.advertise;
         let has_our_name = is_own_name(target, &self.config);
+        // Similar names differ only in case or in the domain, like `par1` and `par1.example.com`.
         let has_similar_name = Target::are_alike(host, &self.config.node);
 
+        // The lookup has failed.
         if addresses.is_empty() {
             // Many servers cannot resolve their own name. A name that is only similar to ours may be another server's
-            // while DNS is down, so it counts as ours only if other names work.
+            // while DNS is down, so it counts as ours only if another name in `join` has resolved or matches a member.
             let other_names_work = self.joins.targets.iter().any(Join::is_known_name);
             let is_ours = has_our_name || (has_similar_name && other_names_work);
             return if is_ours { Ok(LeadsTo::ThisNode) } else { Err(error) };
@@ -42,12 +45,14 @@ impl Membership {
             return Ok(LeadsTo::ThisNode);
         }
 
-        // A cloned server may still have the original's name in /etc/hosts. If it believed that while it is alone, it
-        // would take itself for the whole cluster and publish only its own address.
+        // The name is not ours, but has resolved only to this node. A cloned server may still have the original's name
+        // in /etc/hosts, with a loopback address. If the clone took that entry for itself before it knows any other
+        // member, it would miss no server, and would publish only its own address. So that case is an error.
         let is_loopback = addresses.iter().all(|ip| is_own_loopback(SocketAddr::new(*ip, *port), own_addr));
         if is_loopback && !self.knows_somebody() {
             Err(STALE_HOSTS_ENTRY)
         } else {
+            // It may be a round-robin name, so a later lookup may find other servers.
             Ok(LeadsTo::ThisNodeSoFar)
         }
     }

@@ -31,12 +31,15 @@ pub use target::JoinEntry;
 pub(super) use target::RETRY_MIN;
 use target::{Join, LeadsTo};
 
+/// The servers that this node tries to contact.
 pub(super) struct Joins {
+    /// The state of each entry of the setting `join`, in the setting's order.
     pub targets: Vec<Join>,
     /// Addresses from the state file that have not been tried yet. Each is tried once.
     pub restored: Vec<SocketAddr>,
-    /// When to contact the first addresses in `restored`. Like every join, this waits for the next timeout, by which time
-    /// this node's tags take the restored members into account.
+    /// When to contact the first addresses in `restored`. That happens at the first timeout after the state file was
+    /// read, and not while it is read. The agent can then first update this node's tags, which depend on the restored
+    /// members.
     pub rejoin_at: Option<Instant>,
     /// A member or a target changed during this input, so [`Membership::review_joins`] must run.
     pub needs_review: bool,
@@ -52,6 +55,7 @@ impl Joins {
         self.targets.iter().filter_map(Join::next_try).chain(self.rejoin_at)
     }
 
+    /// Whether any target is `addr`, or has resolved to it.
     pub fn has_target_at(&self, addr: SocketAddr) -> bool {
         self.targets.iter().any(|join| join.addrs.contains(&addr))
     }
@@ -85,12 +89,15 @@ impl Membership {
         }
     }
 
-    /// Matches targets with members, and retries the targets at which no member is known to run. That includes a server
-    /// that answers but advertises another address; it costs one push/pull a minute.
+    /// Matches targets with members, and retries the targets at which no member is known to run. A server that answers
+    /// at the target but advertises another address never matches. It is retried forever, which costs one exchange of
+    /// member lists a minute.
     pub(super) fn review_joins(&mut self, now: Instant) {
         let by_address = self.joins.members_by_address(self.table.members());
         let knows_somebody = self.knows_somebody();
         for (join, by_address) in self.joins.targets.iter_mut().zip(by_address) {
+            // A name that has so far resolved only to this node was looked up again in order to find the cluster. Once
+            // another member is known, that is no longer needed.
             if knows_somebody && join.leads_to == LeadsTo::ThisNodeSoFar {
                 join.leads_to = LeadsTo::ThisNode;
             }
@@ -99,14 +106,15 @@ impl Membership {
         }
     }
 
-    /// Returns the entries of `join` that stand for other servers. It omits those that an operator forgot, and
-    /// those that answered but advertise another address, because their member is already in the table.
+    /// Returns the entries of `join` that stand for other servers. Two kinds are omitted. One is an entry whose member
+    /// an operator has removed with `picored forget`. The other is an entry whose server has answered but advertises
+    /// another address: that server is already in the member table, and would count twice.
     pub fn join_entries(&self) -> impl Iterator<Item = JoinEntry<'_>> {
         self.joins.targets.iter().filter_map(Join::entry)
     }
 
-    /// Whether every join target was reached at least once, and every running member from the state file was heard
-    /// or has failed.
+    /// Whether every join target was reached at least once, and every running member from the state file has since been
+    /// confirmed as alive, or has failed.
     pub fn is_joined(&self) -> bool {
         !self.joins.targets.iter().any(Join::is_missing)
             && !self.table.members().iter().any(rejoin::is_unheard)
@@ -125,6 +133,7 @@ impl Membership {
         self.finish_input(now);
     }
 
+    /// Replaces the list of targets. One that is in both the old and the new list keeps its state.
     fn replace_targets(&mut self, now: Instant, targets: &[Target]) {
         // A target that stays is taken out of this list, which leaves `None` in its place.
         let mut old: Vec<Option<Join>> =
@@ -147,7 +156,7 @@ impl Membership {
     }
 }
 
-/// Returns the first member that is known to run, or else the first one.
+/// Returns whichever of `a` and `b` is known to run. If both or neither are, returns `a`, or `b` if `a` is `None`.
 fn prefer_running<'m>(a: Option<&'m Member>, b: Option<&'m Member>) -> Option<&'m Member> {
     a.into_iter().chain(b).find(|member| member.is_known_to_run()).or(a).or(b)
 }

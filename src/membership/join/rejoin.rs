@@ -11,7 +11,7 @@ use crate::time::Instant;
 const REJOINS_AT_ONCE: usize = 2;
 
 impl Membership {
-    /// Contacts the first members, if the state file was restored since the last call.
+    /// Contacts the first members. It does so once after the state file was restored, and nothing on later calls.
     pub(super) fn start_rejoining(&mut self, now: Instant) {
         if self.joins.rejoin_at.is_some() {
             self.joins.rejoin_at = None;
@@ -26,6 +26,7 @@ impl Membership {
         if self.leaving.is_some() {
             return;
         }
+        // `restored` has the addresses from the state file that have not been tried yet.
         while let Some(to) = self.joins.restored.pop() {
             if self.table.members().iter().any(|member| member.addr == to && is_unheard(member)) {
                 self.push_pull(now, to, SyncCause::Restored);

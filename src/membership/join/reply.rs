@@ -10,6 +10,7 @@ use crate::membership::sync::SyncCause;
 use crate::membership::wire_addr::WireAddr;
 use crate::wire::stream::{NodeState, PushPull, WireState};
 
+// The reasons why an answer does not count as a join, as the operator sees them.
 pub(in crate::membership) const IS_SELF: &str = "that is this node itself";
 const SAME_NAME: &str = "the node there has this node's name: rename one of them (\"node\")";
 const NAME_TAKEN: &str = "the node there has the name of another member: rename one of them (\"node\")";
@@ -17,8 +18,9 @@ const REFUSED: &str = "it is reachable, but its members were refused: their \"cl
      or the member list is full (the log says which)";
 
 impl Membership {
-    /// Detects that we connected to ourselves: the reply lists only this node. The address must match as well as the
-    /// name, because a clone of this machine has the same name until an operator changes it.
+    /// Removes the address `peer` from its entry of the setting `join` if we have connected to ourselves. The sign of
+    /// that is a reply that lists only this node. The address must match as well as the name, because a clone of this
+    /// machine has the same name until an operator changes it.
     pub(in crate::membership) fn note_own_address(
         &mut self,
         cause: SyncCause,
@@ -39,14 +41,15 @@ impl Membership {
         peer: SocketAddr,
         table: &PushPull<'_>,
     ) -> Option<&str> {
+        // Only `picored join` (`Operator`) and the entries of the setting `join` (`Target`) are judged.
         let is_for_operator = match cause {
             SyncCause::Operator(_) => true,
             SyncCause::Target(_) => false,
             SyncCause::Member | SyncCause::FollowUp | SyncCause::Restored => return None,
         };
 
-        // This happens on servers that kept their image's host name. The peer stays unknown here, and its address would be
-        // removed from DNS.
+        // The peer has the name of a running member, as happens when servers keep the host name of their disk image.
+        // The peer then cannot enter our member list, and its address would be removed from DNS.
         if let Some(node) = table.nodes.iter().find(|node| self.is_peer_with_taken_name(node, peer)) {
             return Some(if *node.name == *self.config.node { SAME_NAME } else { NAME_TAKEN });
         }
@@ -54,6 +57,7 @@ impl Membership {
         // If the reply lists only our name, we have reached this node or another of the same name.
         let mut others = table.nodes.iter().filter(|node| *node.name != *self.config.node).peekable();
         if others.peek().is_none() {
+            // The setting `join` may well list this node itself, so that is no error there.
             if !is_for_operator {
                 return None;
             }
@@ -61,7 +65,8 @@ impl Membership {
             return Some(if is_self { IS_SELF } else { SAME_NAME });
         }
 
-        // Without an error, this node would take itself for the whole cluster, and publish only itself.
+        // None of the peer's members has entered our member list. If that counted as a join, this node would take
+        // itself for the whole cluster, and publish only itself.
         let has_refused_all = others.all(|node| self.table.get(node.name).is_none());
         if has_refused_all { Some(REFUSED) } else { None }
     }

@@ -7,17 +7,20 @@ use core::net::SocketAddr;
 
 use super::error::JoinError;
 
+/// The results so far for one entry of `join`.
 #[derive(Default)]
 pub(super) struct Results {
     /// The entry was reached at least once since this process started.
     pub reached: bool,
     /// The addresses whose last exchange succeeded.
     answered: Vec<SocketAddr>,
+    /// The error that `status` shows. A successful exchange clears it.
     failure: Option<LastFailure>,
 }
 
+/// A failed exchange or lookup.
 struct LastFailure {
-    /// `None` if the lookup has failed.
+    /// The address with which the exchange has failed, or `None` if the lookup has failed.
     addr: Option<SocketAddr>,
     error: JoinError,
 }
@@ -47,8 +50,10 @@ impl Results {
         answered_before
     }
 
-    /// Stores `error`, unless that would hide the more useful fact that another of `addrs` answers and refuses us. `addr`
-    /// is `None` for a failed lookup.
+    /// Stores `error`, which came from `addr`, or from the lookup if that is `None`.
+    ///
+    /// A *refusal* is an error from a server that was reachable, but did not accept our request. It tells the operator
+    /// more than a timeout does. So a stored refusal from another of `addrs` is replaced only by another refusal.
     pub fn record_error(&mut self, addrs: &[SocketAddr], addr: Option<SocketAddr>, error: JoinError) {
         let another_refuses =
             self.refusing_addr().is_some_and(|refusing| Some(refusing) != addr && addrs.contains(&refusing));
@@ -57,7 +62,8 @@ impl Results {
         }
     }
 
-    /// Records that a member runs there. An earlier refusal must then not be blamed when the member fails.
+    /// Records that a member runs at one of the entry's addresses. A stored error then stops counting as a refusal.
+    /// Otherwise, if that member failed later, the old refusal would hide the new error.
     pub fn record_running_member(&mut self) {
         self.reached = true;
         if let Some(failure) = &mut self.failure {
@@ -65,6 +71,7 @@ impl Results {
         }
     }
 
+    /// The address from which the stored error came, if that error is a refusal.
     fn refusing_addr(&self) -> Option<SocketAddr> {
         let failure = self.failure.as_ref()?;
         if failure.error.is_refusal { failure.addr } else { None }

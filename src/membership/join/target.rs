@@ -1,7 +1,7 @@
 //! One entry of the setting `join`, a *target*: where it leads, which member is there, and when to try it next.
 //!
-//! Operators put the same `join` list on every server, and an entry without a known member counts as a missing voter. So an
-//! entry means this node, a known member, or a server that is still missing.
+//! Operators put the same `join` list on every server, so an entry may mean this node, a known member, or a server that
+//! is still missing. The difference matters, because the quorum rule counts the last kind as a missing voter.
 //!
 //! An *attempt* looks the name up, and then runs a *push/pull*, an exchange of member lists over TCP, with each address.
 
@@ -19,10 +19,12 @@ use crate::time::Instant;
 /// The pause between two attempts starts here and doubles up to `RETRY_MAX`.
 pub(in crate::membership) const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(60);
+/// By how much each pause varies at random, in either direction.
 const RETRY_JITTER_PERCENT: u32 = 20;
 
 /// The state of one target. It is retried for as long as no member is known to run there.
 pub(in crate::membership) struct Join {
+    /// The address or host name, as the setting has it.
     pub target: Target,
 
     // Where it leads.
@@ -40,9 +42,11 @@ pub(in crate::membership) struct Join {
     pub next_addr: usize,
     /// The pause after the next failure.
     backoff: Duration,
+    /// Whether the target was ever reached, and its last error.
     pub(super) results: Results,
 }
 
+/// Which servers a target stands for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::membership) enum LeadsTo {
     /// Other servers, as far as is known.
@@ -54,12 +58,14 @@ pub(in crate::membership) enum LeadsTo {
     ThisNodeSoFar,
 }
 
+/// What the current attempt is doing.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::membership) enum JoinPhase {
+    /// No attempt is running or planned.
     Idle,
-    Waiting {
-        until: Instant,
-    },
+    /// The next attempt is due at `until`.
+    Waiting { until: Instant },
+    /// The host name is being looked up.
     Resolving(ResolveId),
     /// A push/pull with one of the addresses is running.
     Exchanging,
@@ -93,6 +99,7 @@ impl Join {
         }
     }
 
+    /// When the next attempt is due, or `None` if none is planned.
     pub fn next_try(&self) -> Option<Instant> {
         match self.phase {
             JoinPhase::Waiting { until } if !self.forgotten && self.leads_to != LeadsTo::ThisNode => {
@@ -125,6 +132,7 @@ impl Join {
         }
     }
 
+    /// Records the target as reached, and cancels the planned attempt. One that is already running goes on.
     fn stop_trying(&mut self) {
         self.results.record_running_member();
         self.forgotten = false;
@@ -134,21 +142,24 @@ impl Join {
         }
     }
 
-    /// The address that was just tried turned out to be this node's.
+    /// Removes the address that was just tried, because it has turned out to be this node's.
     pub fn remove_own_address(&mut self, own: SocketAddr) {
         self.addrs.retain(|addr| *addr != own);
+        // The later addresses have moved up by one.
         self.next_addr = self.next_addr.saturating_sub(1);
         if self.addrs.is_empty() {
             self.leads_to = LeadsTo::ThisNode;
         }
     }
 
-    /// An operator forgot the member at `addr`. A target that also has other addresses is still tried.
+    /// Stops the attempts, because an operator has removed the member at `addr` with `picored forget`. A target that
+    /// also has other addresses is still tried.
     pub fn forget(&mut self, addr: SocketAddr) {
         self.forgotten |= !self.addrs.is_empty() && self.addrs.iter().all(|known| *known == addr);
     }
 
-    /// Matches a failing host name with the member of that name. The member may be reachable at another address, or DNS
+    /// If the last attempt on a host name has failed, returns the member that has this name, with or without its
+    /// domain. `own` is this node's name, which never matches. The member may be reachable at another address, or DNS
     /// may be down. Without the match, that server would count as two voters, one of them always missing.
     pub fn member_by_name<'t>(&self, table: &'t MemberTable, own: &str) -> Option<&'t Member> {
         let Target::Name { host, port } = &self.target else { return None };
@@ -162,6 +173,7 @@ impl Join {
         self.leads_to == LeadsTo::Others && !self.forgotten
     }
 
+    /// Whether the entry stands for another server, and this process has never reached it.
     pub fn is_missing(&self) -> bool {
         self.is_expected() && !self.results.reached
     }
@@ -171,6 +183,8 @@ impl Join {
         matches!(self.target, Target::Name { .. }) && (!self.addrs.is_empty() || self.member.is_some())
     }
 
+    /// The target as the safety rules see it. It is `None` if no other server is expected there, or if that server has
+    /// answered and is a member under another address.
     pub fn entry(&self) -> Option<JoinEntry<'_>> {
         let advertises_another_address = self.results.reached && self.member.is_none();
         if !self.is_expected() || advertises_another_address {

@@ -13,6 +13,7 @@ use crate::membership::sync::SyncCause;
 use crate::membership::{Action, Event, Membership, ResolveId, Target, Tried, TryId};
 use crate::time::Instant;
 
+/// The error of a join that is cut short because this node has begun to leave the cluster.
 const LEAVES: &str = "this node is leaving and cannot join others";
 
 /// A running `picored join`.
@@ -21,12 +22,14 @@ pub(in crate::membership) struct OperatorJoin {
     pub id: TryId,
     pub deadline: Instant,
     lookup: Option<Lookup>,
+    /// The addresses that are still to be tried.
     untried: VecDeque<SocketAddr>,
     /// One of the addresses has answered.
     reached: bool,
     /// Why the last address could not be joined.
     error: Option<Box<str>>,
-    /// A cancelled join is kept until its lookup ends, which limits the number of lookups.
+    /// The join was cancelled, so its result is not reported. It stays in the list until its lookup ends. It thus still
+    /// counts towards the limit on joins, and lookups cannot pile up.
     cancelled: bool,
 }
 
@@ -107,11 +110,12 @@ impl Membership {
         }
         let Some(to) = next else { return self.end_operator_join(at) };
         if !self.push_pull(now, to, SyncCause::Operator(id)) {
+            // All TCP connections are in use, so this address counts as failed.
             self.operator_join_tried(now, id, Some(NO_STREAM.into()));
         }
     }
 
-    /// A push/pull of an operator's join ended.
+    /// Takes the result of the push/pull with one address, and goes on to the next.
     pub(in crate::membership) fn operator_join_tried(
         &mut self,
         now: Instant,
@@ -119,6 +123,7 @@ impl Membership {
         error: Option<Box<str>>,
     ) {
         if error.is_none() {
+            // Tell the cluster that this node has joined. The new members may also match entries of the setting `join`.
             self.announce_first_join();
             self.joins.needs_review = true;
         }
@@ -129,7 +134,9 @@ impl Membership {
         self.continue_operator_join(now, at);
     }
 
+    /// Closes the join's connection, and removes the join unless its lookup is still running.
     pub(super) fn cancel_operator_join(&mut self, at: usize) {
+        // `None`: there is no TCP ping to close.
         self.abandon_streams(None, self.operator.joins[at].id);
         self.operator.joins[at].cancelled = true;
         if self.operator.joins[at].lookup.is_none() {
@@ -137,6 +144,7 @@ impl Membership {
         }
     }
 
+    /// Ends the joins whose time limit has passed, and closes their connections.
     pub(in crate::membership) fn expire_operator_joins(&mut self, now: Instant) {
         while let Some(at) = self.operator.joins.iter().position(|join| join.deadline <= now) {
             self.abandon_streams(None, self.operator.joins[at].id);

@@ -12,6 +12,7 @@ use crate::time::Instant;
 use join::OperatorJoin;
 use ping::MemberPing;
 
+/// The error of a try that cannot start because all of this node's TCP connections are in use.
 const NO_STREAM: &str = "no connection is free here; try again";
 
 /// The pings and joins that operators are waiting for.
@@ -39,8 +40,8 @@ impl Membership {
         self.operator.pings.len() + self.operator.joins.len() < limits::TRIES_MAX
     }
 
-    /// Whether [`Membership::join_once`] can start. Unanswered joins keep their slots for long, so one slot is reserved for
-    /// pings.
+    /// Whether [`Membership::join_once`] can start. A join that gets no answer keeps its slot for a long time, so joins
+    /// may not take the last slot, which is left for pings.
     pub fn may_join(&self) -> bool {
         self.leaving.is_none() && self.may_try() && self.operator.joins.len() < limits::TRIES_MAX - 1
     }
@@ -51,6 +52,7 @@ impl Membership {
             self.cancel_operator_join(at);
         } else if let Some(at) = self.operator.pings.iter().position(|ping| ping.id == id) {
             let ping = self.operator.pings.swap_remove(at);
+            // Close the ping's TCP connection, which is known by the ping's sequence number.
             self.abandon_streams(Some(ping.seq), id);
         }
     }

@@ -24,6 +24,7 @@ pub(super) struct MemberPing {
     pub deadline: Instant,
     /// The sequence number of both the direct ping and the TCP ping.
     pub seq: u32,
+    /// The members that were asked to ping for us.
     relays: Vec<AskedRelay>,
 
     // The result of each way, or `None` while it is awaited. The first result counts.
@@ -48,6 +49,8 @@ impl MemberPing {
         self.udp.is_some() && self.indirect.is_some() && self.tcp.is_some()
     }
 
+    /// Records that the relay with the index `at` will bring no answer. Once all have given up, the way through relays
+    /// has failed.
     fn relay_gave_up(&mut self, at: usize) {
         self.relays[at].gave_up = true;
         if self.relays.iter().all(|relay| relay.gave_up) {
@@ -70,6 +73,7 @@ impl Membership {
         let seq = self.prober.next_seq();
         let deadline = now + limits::PING_TIME_MAX;
 
+        // `suspect: None` makes it a plain ping, which does not tell the member that it is suspected.
         self.send(addr, Outgoing::Ping { node: node.clone(), seq, suspect: None });
         let relays = self.ask_relays(&node);
         let has_stream = self.tcp_ping(addr, &node, seq, deadline);
@@ -91,6 +95,7 @@ impl Membership {
         Some(id)
     }
 
+    /// Picks relays, asks each to ping `node`, and returns them.
     fn ask_relays(&mut self, node: &str) -> Vec<AskedRelay> {
         let Some(member) = self.table.get(node) else { return Vec::new() };
         let target = member.wire_addr();
@@ -104,7 +109,7 @@ impl Membership {
         asked
     }
 
-    /// Returns whether the ack belongs to an operator's ping.
+    /// Records the ack with the sequence number `seq`. Returns whether it belongs to an operator's ping.
     pub(in crate::membership) fn operator_ping_answered(&mut self, now: Instant, seq: u32) -> bool {
         for ping in &mut self.operator.pings {
             let took = Ok(now.since(ping.started));
@@ -123,7 +128,7 @@ impl Membership {
         false
     }
 
-    /// A relay had no answer from the member.
+    /// Records a nack: the relay that was given the sequence number `seq` had no answer from the member.
     pub(in crate::membership) fn operator_ping_nacked(&mut self, seq: u32) {
         for ping in &mut self.operator.pings {
             if let Some(at) = ping.relays.iter().position(|relay| relay.seq == seq) {
@@ -144,7 +149,7 @@ impl Membership {
         }
     }
 
-    /// This machine could not send to `to`.
+    /// Records that this machine could not send to `to`, which may be a pinged member or one of the relays.
     pub(in crate::membership) fn operator_ping_not_sent(&mut self, to: SocketAddr, error: SendError) {
         let text = match error {
             SendError::Unreachable => "this machine has no route to it",
@@ -162,6 +167,7 @@ impl Membership {
         }
     }
 
+    /// Gives each ping whose time is up the error "no answer" for the ways that have no result yet.
     pub(in crate::membership) fn expire_operator_pings(&mut self, now: Instant) {
         for ping in self.operator.pings.iter_mut().filter(|ping| ping.deadline <= now) {
             for answer in [&mut ping.udp, &mut ping.indirect, &mut ping.tcp] {

@@ -10,17 +10,17 @@ use crate::time::Instant;
 /// Signs that this node itself has a problem. The self-check rule reads them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Evidence {
-    /// Lifeguard's health score.
+    /// This node's health score, from 0 (healthy) to 7. It rises when probes fail in a way that points to this node.
     pub score: u32,
     /// The number of other running members.
     pub others: usize,
     /// The number of other running members to which the last send failed.
     pub unsendable: usize,
-    /// Probe rounds begun since the start.
+    /// How many probe rounds have begun since the start. There is one in each probe interval.
     pub rounds: u64,
     /// Another server that the cluster knows under this node's name.
     pub namesake: Option<SocketAddr>,
-    /// This node's advertised address, while it reaches its peers but they cannot reach it there.
+    /// This node's advertised address, if the peers cannot reach this node at that address although it reaches them.
     pub unreachable_at: Option<SocketAddr>,
 }
 

@@ -1,4 +1,5 @@
-//! Failure detection (SWIM, and Lifeguard's LHA-Probe). This file starts the probes and chooses their members.
+//! Failure detection, as the gossip protocol SWIM and its extension Lifeguard define it. This file starts the probes
+//! and chooses their members.
 //!
 //! A *round* begins once in each probe interval, and *probes* one member: it pings the member, and suspects it if no answer
 //! comes. The members take turns in a random order.
@@ -26,7 +27,8 @@ use relay::RelayedPing;
 pub(super) use relay::{PickedRelay, sends_nacks};
 use running::{Missed, RunningProbe};
 
-/// The cluster size from which every second probe goes to the next member by name.
+/// The cluster size from which every second probe goes to this node's *successor*, the alive member that follows it in
+/// the order of names.
 const SUCCESSOR_FROM: usize = 48;
 /// How early a round may start, as a divisor of the probe interval: 10 means a tenth of it.
 pub(super) const EARLY: u32 = 10;
@@ -39,6 +41,7 @@ pub(super) struct Prober {
     pub next_round: Instant,
     /// Rounds begun since the start.
     pub rounds: u64,
+    /// The probe that is under way.
     pub probe: Option<RunningProbe>,
     /// The last probe, if its direct ping is still unanswered although the member was reached in another way.
     pub missed: Option<Missed>,
@@ -72,6 +75,7 @@ impl Prober {
     pub fn handle_pause(&mut self) {
         self.probe = None;
         self.relays.clear();
+        // The pause also worsens this node's health score by one.
         self.awareness.apply(1);
     }
 }
@@ -99,11 +103,14 @@ impl Membership {
         self.prober.next_round = now + self.config.timing.probe_interval;
         self.prober.rounds += 1;
 
-        // Other periodic work uses the same wake-up.
+        // Other periodic work uses the same wake-up. It counts towards the end of an alarm about packet loss, tests
+        // whether a failed member is back, and tests this node's own address if the peers could not reach it.
         self.count_calm_round();
         self.ping_failed_member(now);
         self.ping_lost_address(now);
 
+        // The direct ack of the last probe has not come by now. Record that the member has answered only by a *detour*,
+        // through another member or by TCP.
         if let Some(missed) = self.prober.missed.take() {
             self.note_reply(&missed.node, ProbeReply::Detour);
         }
@@ -112,6 +119,7 @@ impl Membership {
         }
     }
 
+    /// Starts the probe of a preferred member if there is one, or else of the next in the random order.
     fn probe_next_member(&mut self, now: Instant) {
         let preferred = self.preferred_member();
         self.prober.probed_out_of_order = preferred.is_some();
@@ -124,13 +132,16 @@ impl Membership {
         if let Some(index) = next.index {
             self.start_probe(now, index);
         }
+        // Each time all members have had their probe, those that have been gone for long are removed from the table.
         if next.has_wrapped {
             self.forget_old(now);
         }
     }
 
-    /// The index of a member to probe ahead of the random order, which at most every second probe may do. A member whose
-    /// name another address claims comes first.
+    /// The index of a member to probe ahead of the random order. At most every second probe may do that.
+    ///
+    /// The first choice is a *challenged* member: another address claims its name, and it has missed a ping since. The
+    /// second choice is this node's successor.
     fn preferred_member(&self) -> Option<usize> {
         if self.prober.probed_out_of_order {
             return None;
@@ -138,8 +149,10 @@ impl Membership {
         self.challenged().or_else(|| self.successor())
     }
 
-    /// The index of the next alive member by name, in a large cluster. In SWIM's random order, one dead member in twenty
-    /// goes three rounds without a probe. This limits it to two, with no more packets.
+    /// The index of this node's successor, or `None` in a small cluster.
+    ///
+    /// With the random order alone, one dead member in twenty is probed by no node for three rounds. If each node
+    /// probes its successor in every second round, that takes at most two rounds, and no more packets are sent.
     fn successor(&self) -> Option<usize> {
         let members = self.table.members();
         if members.len() < SUCCESSOR_FROM {

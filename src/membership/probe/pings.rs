@@ -17,12 +17,14 @@ use crate::wire::{Ack, Ping, Source};
 impl Membership {
     /// Answers a ping, even from an unknown node.
     pub(in crate::membership) fn handle_ping(&mut self, now: Instant, from: SocketAddr, ping: &Ping<'_>) {
+        // A ping shows that the cluster knows this server by its name, and can reach it at its address.
         self.own_name.pinged(now, ping, &self.config.node);
         self.note_ping(from, ping);
         if ping.node.is_empty() || *ping.node == *self.config.node {
             let to = self.reply_address(from, &ping.source);
             let asker = self.pinger(to, ping.source.node);
             self.send(to, Outgoing::Ack { seq: ping.seq, asker });
+            // If this node knows no other member, it fetches the sender's member list.
             self.sync_if_pinged_alone(now, from, ping);
         }
     }
@@ -36,6 +38,7 @@ impl Membership {
         if self.operator_ping_answered(now, seq) {
             return;
         }
+        // A *watch* pings a suspect every second for the deadtime rule.
         for watch in &mut self.watches {
             if watch.handle_ack(seq) {
                 return;
@@ -43,8 +46,10 @@ impl Membership {
         }
 
         if let Some(at) = self.prober.relays.iter().position(|relay| relay.seq == seq) {
+            // We have sent this ping for another member.
             self.relayed_ping_answered(at);
         } else if let Some(at) = self.enquiries.iter().position(|enquiry| enquiry.seq == seq) {
+            // An *enquiry* is an extra ping that settles a doubt, such as whether a failed member is back.
             self.enquiry_answered(now, at);
         } else if let Some(missed) = self.prober.missed.take_if(|missed| missed.seq == seq) {
             // The last probe's direct ping was slow, but UDP is not blocked.
@@ -52,6 +57,7 @@ impl Membership {
         }
     }
 
+    /// Gives a nack to the probe, the watch or the operator's ping that it belongs to.
     pub(in crate::membership) fn handle_nack(&mut self, now: Instant, seq: u32) {
         if let Some(probe) = &mut self.prober.probe
             && probe.handle_nack(seq)
@@ -64,8 +70,9 @@ impl Membership {
         self.operator_ping_nacked(seq);
     }
 
-    /// Returns the address that the sender names if it belongs to that member, or else the packet's source. This
-    /// keeps senders from directing our replies at a third party.
+    /// Where the reply to a ping goes. The ping may state its sender's name and address in `source`. That address is
+    /// used only if the member of that name really has it. Otherwise the reply goes to `from`, where the packet came
+    /// from. So a sender cannot direct our replies at a third party.
     pub(super) fn reply_address(&self, from: SocketAddr, source: &Source<'_>) -> SocketAddr {
         if source.port != 0
             && let Some(named) = WireAddr::parse(source.addr, source.port)
@@ -77,7 +84,8 @@ impl Membership {
         from
     }
 
-    /// Identifies the sender of a ping by name, or by address if the ping has no name.
+    /// The member that has sent a ping. It is found by the name `node`, or by `addr` if the ping does not name its
+    /// sender.
     fn pinger(&self, addr: SocketAddr, node: &str) -> Option<Rc<str>> {
         if node.is_empty() {
             return self.name_at(addr);

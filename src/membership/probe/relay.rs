@@ -13,7 +13,7 @@ use crate::membership::{Member, Membership, Refusal, State};
 use crate::time::Instant;
 use crate::wire::IndirectPing;
 
-/// The lowest protocol version (PMax) at which a member sends nacks.
+/// A member sends nacks if it understands at least this version of the gossip protocol.
 const NACK_FROM: u8 = 4;
 
 /// A member that was chosen to ping another one for us.
@@ -26,7 +26,9 @@ pub(in crate::membership) struct PickedRelay {
 /// A ping that we have sent for a requester.
 #[derive(Debug)]
 pub(in crate::membership) struct RelayedPing {
+    /// The sequence number of our ping, which its ack repeats.
     pub seq: u32,
+    /// When we stop waiting for the ack.
     pub deadline: Instant,
     requester: SocketAddr,
     /// The number that the requester expects in our ack or nack.
@@ -34,6 +36,7 @@ pub(in crate::membership) struct RelayedPing {
     wants_nack: bool,
 }
 
+/// Whether `member` is new enough to send nacks. `vsn` lists its protocol versions.
 pub(in crate::membership) fn sends_nacks(member: &Member) -> bool {
     let [_, highest_version, ..] = member.vsn;
     highest_version >= NACK_FROM
@@ -74,8 +77,8 @@ impl Membership {
         self.prober.relays.push(relay);
         match self.relay_target(request) {
             Some(to) => self.send(to, Outgoing::Ping { node: request.node.into(), seq, suspect: None }),
-            // Without a nack, the requester would doubt its own health. It gets one at the deadline, as from
-            // memberlist (net.go, handleIndirectPing).
+            // No member has the requested address, so no ping is sent. The entry stays in `relays` all the same, so
+            // that the requester gets its nack at the deadline. Without a nack, it would doubt its own network.
             None => self.counters.refuse(Refusal::NoMember),
         }
     }

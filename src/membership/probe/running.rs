@@ -13,21 +13,27 @@ use crate::time::Instant;
 pub(in crate::membership) struct RunningProbe {
     pub node: Rc<str>,
     pub addr: SocketAddr,
-    /// The member's incarnation when the probe began. A suspicion would name this one.
+    /// The member's *incarnation* when the probe began, which is the counter that orders the messages about it. If the
+    /// probe fails, the suspicion normally carries this number.
     pub incarnation: u32,
+    /// The sequence number of the direct ping and of the TCP ping. An ack repeats it.
     pub seq: u32,
     /// When to try relays and TCP; `None` once that is done.
     pub ask_others_at: Option<Instant>,
+    /// When the probe fails unless it has been answered.
     pub ends: Instant,
     /// This machine could not send the ping. That alone is no reason for a suspicion.
     pub send_failed: bool,
     /// The relays that we could send a request to.
     pub relays: Vec<SocketAddr>,
-    /// Indirect pings have their own sequence number, because an ack's source address does not show which way it
-    /// came.
+    /// The sequence number of the relays' pings, once they were requested. It differs from `seq`, because an ack's
+    /// source address does not show whether it came directly or through a relay.
     pub relayed_seq: Option<u32>,
+    /// How many of the asked relays are able to send nacks.
     pub nacks_wanted: u32,
+    /// How many nacks have arrived.
     pub nacks: u32,
+    /// The member has answered the TCP ping.
     pub tcp_answered: bool,
 }
 
@@ -40,6 +46,7 @@ impl RunningProbe {
         self.ask_others_at.is_some_and(|at| at <= now)
     }
 
+    /// Records that a datagram to `to`, which may be the member or a relay, could not be sent.
     pub fn note_send_error(&mut self, to: SocketAddr) {
         self.send_failed |= to == self.addr;
         self.relays.retain(|relay| *relay != to);
@@ -59,8 +66,8 @@ impl RunningProbe {
         true
     }
 
-    /// By how much the failure of this probe worsens the health score: by 1 for each missing nack, or by 1 if no relay
-    /// could have sent one.
+    /// By how much the failure of this probe worsens this node's health score, which says how much it doubts its own
+    /// network: by 1 for each missing nack, or by 1 if no relay could have sent one.
     pub fn health_penalty(&self) -> i32 {
         if self.nacks_wanted == 0 { 1 } else { self.nacks_wanted.saturating_sub(self.nacks) as i32 }
     }

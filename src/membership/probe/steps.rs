@@ -7,6 +7,9 @@
 //!
 //! Missing nacks suggest that the fault is at this node, so they worsen its health score (`awareness`). A good result
 //! improves the score.
+//!
+//! An *incarnation* is the counter that orders the messages about a member. A suspect denies the suspicion with an
+//! alive message that has a higher one.
 
 use super::running::{Missed, RunningProbe};
 use crate::membership::link::ProbeReply;
@@ -15,7 +18,7 @@ use crate::membership::{Membership, State};
 use crate::time::Instant;
 use crate::wire::{Ack, Claim};
 
-/// The lowest protocol version (PMax) at which a member answers TCP pings.
+/// A member answers TCP pings if it understands at least this version of the gossip protocol.
 const TCP_PING_FROM: u8 = 3;
 
 impl Membership {
@@ -23,6 +26,7 @@ impl Membership {
     pub(super) fn start_probe(&mut self, now: Instant, at: usize) {
         let member = &self.table.members()[at];
         let (node, addr, incarnation) = (member.name.clone(), member.addr, member.incarnation);
+        // The ping to a suspect also tells it of the suspicion, so that it can deny that at once.
         let suspect = if member.state == State::Suspect { Some(incarnation) } else { None };
         let seq = self.prober.next_seq();
         self.send(addr, Outgoing::Ping { node: node.clone(), seq, suspect });
@@ -75,6 +79,7 @@ impl Membership {
 
     /// Ends a probe that was answered by UDP, directly or through a relay.
     pub(super) fn probe_answered(&mut self, now: Instant, probe: RunningProbe, ack: Ack<'_>) {
+        // The ack's payload may say whether the peer has sent it to this node's advertised address.
         self.inbound.handle_answered_probe(ack.payload);
         self.prober.awareness.apply(-1);
         self.note_sign_of_life(now, &probe.node);
@@ -106,8 +111,11 @@ impl Membership {
 
     /// Tells the other parts that wait for an answer from `node` that it has answered.
     fn note_sign_of_life(&mut self, now: Instant, node: &str) {
+        // It keeps its name, if another address has claimed that.
         self.end_challenge(now, node);
+        // It is confirmed as running, if only the state file had said so.
         self.note_heard(node);
+        // The deadtime rule stops pinging it.
         self.end_watch(node);
     }
 
@@ -128,7 +136,8 @@ impl Membership {
             self.prober.awareness.apply(-1);
             return self.udp_missed(probe);
         }
-        // A crashed server's route may vanish with it. So a send error excuses it only if no relay could be asked.
+        // If this machine could send neither the ping nor any request to a relay, the member is not to blame. A failed
+        // ping alone does not excuse it, because the route to a crashed server may vanish with that server.
         if probe.send_failed && probe.relays.is_empty() {
             return;
         }
@@ -140,9 +149,11 @@ impl Membership {
         self.handle_suspect(now, &Claim { node: &probe.node, from: &me, incarnation });
     }
 
-    /// The incarnation that the suspicion names. It is normally the one from the start of the probe, so the suspicion is
-    /// void if the member has sent a newer alive message since. But such a message does not show that the member still
-    /// has its address. So one that sends from another address is suspected at its current incarnation.
+    /// The incarnation that the suspicion names. It is normally the one from the start of the probe, so the suspicion
+    /// is void if the member has sent a newer alive message since.
+    ///
+    /// The exception is a member whose pings come from another address than it advertises. It may have lost its
+    /// address, and can then still send alive messages. So it is suspected at its current incarnation.
     fn incarnation_to_suspect(&self, probe: &RunningProbe) -> u32 {
         match self.table.get(&probe.node) {
             Some(member) if member.pings_from.is_some_and(|ip| ip != member.addr.ip()) => member.incarnation,
@@ -150,7 +161,7 @@ impl Membership {
         }
     }
 
-    /// The probe was answered, but not by UDP from the member itself.
+    /// Remembers that only a relay or TCP has answered the probe. The direct ack may still come before the next round.
     fn udp_missed(&mut self, probe: RunningProbe) {
         self.prober.missed = Some(Missed { node: probe.node, seq: probe.seq });
     }

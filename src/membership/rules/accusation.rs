@@ -15,22 +15,26 @@ use crate::membership::{Event, Member, Membership, State, suspicion};
 use crate::time::Instant;
 use crate::wire::{Claim, Message};
 
-/// The longest expected time from a leave intent to the first suspicion. It is twice the sum of the two steps of
-/// leaving (5 s each), the next probe and a slow prober's second attempt.
+/// The longest time that we expect between a member's leave intent and the first suspicion of it. The member gossips
+/// its intent and its goodbye for up to 5 s each. Then a peer must probe it, and a slow peer may need two attempts.
+/// This is twice the sum of those times.
 pub(super) const LEAVE_TIME: Duration = Duration::from_secs(30);
 
 impl Membership {
     /// Handles a suspect message. It starts a suspicion, or confirms the running one, which then ends sooner.
     pub(in crate::membership) fn handle_suspect(&mut self, now: Instant, claim: &Claim<'_>) {
+        // Repeated accusations of this node may show that the peers cannot reach it.
         self.inbound.handle_accusation(claim, &self.config.node);
         let cluster_size = self.estimated_members(now);
         let Some(member) = self.table.get_mut(claim.node) else { return };
         if claim.incarnation < member.incarnation {
+            // The accusation is outdated. If it is about this node, its sender has missed our refutation.
             return self.repeat_refutation(claim);
         }
 
-        // Peers that already list a member as failed send no confirmations. If the member is alive only according to the
-        // state file, their table counts as confirmation. memberlist would wait for the longest timeout.
+        // Suppose that only the state file says that the member runs (`!heard`), and a peer already lists it as failed.
+        // Such peers send no confirmations, so memberlist would wait for the longest timeout. We count the peer's list
+        // as the confirmation, and use the shortest.
         let is_confirmed = member.failed_elsewhere && !member.heard;
         if let Some(suspicion) = &mut member.suspicion {
             if is_confirmed {
@@ -47,6 +51,7 @@ impl Membership {
             return self.refute(claim.incarnation);
         }
 
+        // Start a new suspicion of another member, and gossip it.
         let timing = &self.config.timing;
         let mut suspicion =
             Suspicion::new(now, claim.from, cluster_size, timing.suspicion_mult, timing.probe_interval);
@@ -66,6 +71,7 @@ impl Membership {
         let intent_lifetime = self.leave_intent_lifetime(now);
         let me = self.config.node.clone();
         let Some(member) = self.table.get_mut(claim.node) else {
+            // We have missed a member, so we may ask the accuser for its member list.
             return self.sync_about_unknown_dead(now, claim);
         };
         if claim.incarnation < member.incarnation {
@@ -74,8 +80,9 @@ impl Membership {
         if let Some(previous) = &member.previous_owner
             && previous.may_be_meant_by(now, claim, self.config.timing.gossip_to_the_dead)
         {
-            // The message may be about a server that had this name before. Reduce it to a suspicion, which the new server
-            // can refute. The accuser must not be the member itself.
+            // The message may be about a server that had this name before. Reduce it to a suspicion, which the new
+            // server can refute. A goodbye names the member itself as the accuser, so this node takes that part
+            // instead.
             let from = if is_goodbye(claim) { &*me } else { claim.from };
             return self.handle_suspect(now, &Claim { from, ..*claim });
         }
@@ -112,7 +119,8 @@ impl Membership {
         self.events.push_back(event);
     }
 
-    /// How long a leave intent turns a death into a departure: until the slowest suspicion would have ended.
+    /// For how long after its leave intent a dead member counts as left, and not as failed. That is until the slowest
+    /// suspicion would have ended.
     fn leave_intent_lifetime(&self, now: Instant) -> Duration {
         let timing = &self.config.timing;
         let members = self.estimated_members(now);

@@ -30,8 +30,11 @@ impl Membership {
         if is_about_me && self.leaving.is_some() {
             return;
         }
+        // An unknown member is added, unless it was removed from the table recently and the message may be stale
+        // gossip.
         let Some(member) = self.table.get(alive.node) else {
-            if !self.check_forgotten(now, alive, addr.socket()) {
+            let may_be_stale = self.check_forgotten(now, alive, addr.socket());
+            if !may_be_stale {
                 self.add_member(now, alive, addr);
             }
             return;
@@ -39,7 +42,8 @@ impl Membership {
 
         let has_other_address = !self.is_address_of(member, addr);
         if has_other_address && !self.may_take_over(now, member) {
-            // A member that announces the new address from its old one has moved.
+            // The name is still in use at the old address. If the message came from that old address, the member itself
+            // says that it has moved. Otherwise two servers have the same name.
             let has_moved = from == Some(member.addr) && member.state.is_running() && !is_about_me;
             if has_moved {
                 self.confirm_move(now, alive, addr.socket());
@@ -49,12 +53,14 @@ impl Membership {
         } else if is_about_me {
             self.handle_alive_about_me(alive, addr, from);
         } else if has_other_address {
+            // The name is free, so the new address gets it.
             self.take_over(now, alive, addr);
         } else if alive.incarnation > member.incarnation {
             self.apply_alive(now, alive, addr, Familiarity::Known);
         } else if may_have_restarted(now, member) {
             self.ask_whether_back(now, alive.node);
         } else if alive.incarnation == member.incarnation {
+            // The message has no news, but confirms a member that only the state file has listed as running.
             self.note_heard(alive.node);
         }
     }
@@ -116,6 +122,8 @@ impl Membership {
         let node = member.name.clone();
         let new_addr = member.addr;
 
+        // A member that is back may match an entry of the setting `join`, and may change the cached size of the
+        // cluster.
         self.joins.needs_review |= old_state != State::Alive || !was_heard;
         if old_state != State::Alive {
             self.table.invalidate_count();
@@ -124,6 +132,7 @@ impl Membership {
         self.enquiries.retain(|enquiry| *enquiry.node != *node);
         self.watches.retain(|watch| watch.node != node);
 
+        // Report what has changed.
         if is_known && old_addr != new_addr {
             self.events.push_back(Event::Moved { node: node.clone(), from: old_addr, to: new_addr });
         }
@@ -140,8 +149,9 @@ impl Membership {
     }
 }
 
-/// Whether an alive message with an old incarnation may still be true, because the member has restarted and counts from 1
-/// again. memberlist would have forgotten such a member and would believe the message. We ping the member to find out.
+/// Whether an alive message with an old incarnation may still be true, because the member has restarted and counts from
+/// 1 again. That is possible if it is listed as dead, or has left long enough ago. The caller then pings the member to
+/// find out.
 fn may_have_restarted(now: Instant, member: &Member) -> bool {
     let has_finished_leaving = member.state == State::Left && now.since(member.since) > LEAVE_TIME;
     member.wire_state() == WireState::Dead || has_finished_leaving
@@ -152,6 +162,7 @@ fn record_return(now: Instant, member: &mut Member, alive: &Alive<'_>, probe_int
     let unanswered_for = match member.state {
         // A suspicion begins one probe interval after the first unanswered ping.
         State::Suspect => now.since(member.since) + probe_interval,
+        // A failure always counts as a long absence.
         State::Dead => Duration::MAX,
         State::Alive | State::Left => Duration::ZERO,
     };

@@ -1,4 +1,5 @@
-//! How alive, suspect and dead messages change the member table. This is memberlist's state.go.
+//! How alive, suspect and dead messages change the member table. It follows `state.go` in memberlist, the Go library
+//! whose protocol picored speaks.
 //!
 //! Each message names an *incarnation*, a counter that only the member itself raises. For example, "par1 is suspect at 5"
 //! overrides "par1 is alive at 5", and is overridden by "par1 is alive at 6". A message that changes the table is gossiped
@@ -22,6 +23,7 @@ use crate::wire::Message;
 /// Whether this node has known a member before its latest alive message.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Familiarity {
+    /// This node has no memory of the member.
     New,
     /// It was in the table, or was removed from it recently.
     Known,

@@ -29,14 +29,15 @@ impl Membership {
             return self.refute(alive.incarnation);
         }
 
+        // The message is correct if it has our present tags (`meta`) and protocol versions (`vsn`).
         let is_correct = *me.meta == *alive.meta && me.vsn == *alive.vsn;
         if alive.incarnation > me.incarnation || (alive.incarnation == me.incarnation && !is_correct) {
             self.refute(alive.incarnation);
         }
     }
 
-    /// Announces an incarnation above `wrong_incarnation`. The number saturates; peers then believe us again only after
-    /// they have forgotten us.
+    /// Announces an incarnation above `wrong_incarnation`. If that is already the highest possible number, we cannot
+    /// outbid it. Peers then accept our alive messages only after they have removed us from their member lists.
     pub(super) fn refute(&mut self, wrong_incarnation: u32) {
         let me = self.me_mut();
         me.incarnation = me.incarnation.max(wrong_incarnation).saturating_add(1);
@@ -48,8 +49,9 @@ impl Membership {
         self.events.push_back(Event::Refuted { incarnation });
     }
 
-    /// Repeats our alive message when a suspect or dead message names an old incarnation, because its sender has missed the
-    /// refutation. memberlist does nothing here, and the sender then declares it dead.
+    /// Repeats our alive message when a suspect or dead message names an old incarnation, because its sender has missed
+    /// the refutation. Otherwise the sender could go on to declare this node dead, as happens with memberlist. Nothing
+    /// is added if the message is still in the gossip queue.
     pub(super) fn repeat_refutation(&mut self, claim: &Claim<'_>) {
         let me = &*self.config.node;
         if claim.node == me && self.leaving.is_none() && !self.outbox.broadcasts.has(me) {

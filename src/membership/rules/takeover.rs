@@ -2,6 +2,9 @@
 //!
 //! If the member of that name is gone, the new address *takes the name over*: par1 has failed, and a new server called par1
 //! replaces it. If the member still runs, two servers have one name, which is a *conflict*.
+//!
+//! An *incarnation* is the counter that orders the messages about a member. *memberlist* is the Go library whose gossip
+//! protocol picored speaks.
 
 use core::net::SocketAddr;
 
@@ -15,9 +18,10 @@ use crate::wire::Alive;
 impl Membership {
     /// Whether `addr` is the address under which `member` is listed.
     ///
-    /// Serf may encode an IPv4 address in 16 bytes, and a picored that has replaced the agent encodes it in 4. memberlist
-    /// takes those for two addresses. We take them for one if the member is this node, or the setting `reclaim_after` is
-    /// zero.
+    /// Serf may encode an IPv4 address in 16 bytes, and a picored that has replaced the agent encodes it in 4.
+    /// memberlist takes those for two addresses. We take them for one if the member is this node. We also do if
+    /// `reclaim_after` is zero. That setting is how long a member must have been failed before another address may take
+    /// its name.
     pub(super) fn is_address_of(&self, member: &Member, addr: WireAddr) -> bool {
         let ignores_encoding = member.name == self.config.node || self.config.timing.reclaim_after.is_zero();
         member.wire_addr() == addr || (ignores_encoding && member.addr == addr.socket())
@@ -26,6 +30,7 @@ impl Membership {
     /// Whether another address may have the name of `member` now.
     pub(super) fn may_take_over(&self, now: Instant, member: &Member) -> bool {
         match member.state {
+            // A member that has itself announced its departure frees its name at once, unless it is this node.
             State::Left if member.said_goodbye => *member.name != *self.config.node,
             State::Dead | State::Left => now.since(member.since) >= self.config.timing.reclaim_after,
             // A member known only from the state file may have moved since.
@@ -35,9 +40,9 @@ impl Membership {
 
     /// Moves the name to another address. The previous owner is remembered, because gossip about it may still arrive.
     pub(in crate::membership) fn take_over(&mut self, now: Instant, alive: &Alive<'_>, addr: WireAddr) {
-        let Some(previous) = self.table.get(alive.node) else { return };
+        let Some(old_member) = self.table.get(alive.node) else { return };
         let previous =
-            PreviousOwner { since: now, incarnation: previous.incarnation, successor: alive.incarnation };
+            PreviousOwner { since: now, incarnation: old_member.incarnation, successor: alive.incarnation };
 
         self.apply_alive(now, alive, addr, Familiarity::Known);
         if let Some(member) = self.table.get_mut(alive.node) {

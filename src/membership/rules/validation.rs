@@ -60,6 +60,7 @@ impl Membership {
         if let Some(addr) = self.parse_addr(alive.addr, alive.port)
             && is_unicast(addr.socket().ip())
             && !alive.node.is_empty()
+            // `vsn` lists the protocol versions that the member supports.
             && versions::is_valid(alive.vsn)
         {
             return Some(addr);
@@ -68,8 +69,8 @@ impl Membership {
         None
     }
 
-    /// Declares a former member failed that now belongs to another cluster. It does not count as left, because it may still
-    /// serve visitors, and has not given up its vote.
+    /// Handles an alive message which shows that one of our members has moved to another cluster. That member is
+    /// declared failed. It does not count as left, because it may still serve visitors, and has not given up its vote.
     fn fail_foreign_member(
         &mut self,
         now: Instant,
@@ -82,14 +83,16 @@ impl Membership {
         if member.name == me || member.wire_addr() != addr {
             return;
         }
-        // It would answer every ping, so ask it less often.
+        // Failed members are pinged to find out whether they are back. This one would answer every time, so the next
+        // such ping is postponed. A time in the future does that.
         member.asked_at = Some(now + FOREIGN_PING_PAUSE);
 
         let incarnation = member.incarnation;
         let is_newer = alive.incarnation > incarnation;
         let is_from_member = from == Some(member.addr);
         if member.state.is_running() && (is_newer || is_from_member) {
-            // Use the old incarnation, so that the dead message does no harm if it reaches the other cluster.
+            // The dead message has the incarnation that we knew, and not the one in `alive`. If it reaches the other
+            // cluster, where the member has a higher one, it is ignored there.
             self.handle_dead(now, &Claim { node: alive.node, from: &me, incarnation });
         }
     }

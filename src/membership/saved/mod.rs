@@ -29,9 +29,10 @@ objects! {
         /// The Unix time of the contents, rounded down to a [`STAMP`], or 0 if unknown.
         at: u64,
         members: Vec<SavedMember>,
+        /// The members that were removed from the member table recently.
         forgotten: Vec<Forgotten>,
-        /// This node's advertised address, if the peers could not reach it there, and it may belong to somebody else by
-        /// now.
+        /// This node's advertised address, if the peers were unable to reach this node at it. Somebody else may have
+        /// that address by now, so the next process must not trust it either.
         #[serde(skip_serializing_if = "Option::is_none")]
         lost_address: Option<SocketAddr>,
     }
@@ -53,20 +54,22 @@ struct SavedMember {
     /// The member is not running, and this node knows it only from a peer or from an earlier state file.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     hearsay: bool,
-    /// The member was restored as running, and has failed without being heard. It is passed on only while the file that
-    /// listed it as running is less than a day old.
+    /// An earlier state file listed the member as running, and it was then declared failed without any sign of life.
+    /// This node tells its peers about it only while that earlier file is less than a day old.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     of_file: bool,
-    /// Unix time.
+    /// When the member entered its state.
     since: u64,
     /// When the member last came back from an absence, in Unix time.
     #[serde(skip_serializing_if = "Option::is_none")]
     returned: Option<u64>,
-    /// The other fields of [`super::Absences`], if any is set: `paused`, `recovered` and `flaps`.
+    /// The other fields of [`super::Absences`], if any is set: when the member's last pause ended, when its last outage
+    /// ended, and how many flaps it has had.
     #[serde(skip_serializing_if = "Option::is_none")]
     absences: Option<(Option<u64>, Option<u64>, u32)>,
     /// Tags as they go over the wire, in Base64.
     tags: String,
+    /// All of the member's tags in Base64, if they are too long for gossip. `tags` then has only a part of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     long_tags: Option<String>,
     /// The member's protocol versions.
@@ -74,6 +77,7 @@ struct SavedMember {
 }
 
 names! {
+    /// A member's state, as the file has it.
     enum SavedState {
         /// Includes suspects, because a suspicion does not survive a restart.
         Alive = "alive",
@@ -82,13 +86,13 @@ names! {
     }
 }
 
-/// A member that was removed from the table. It is remembered `until` then, so that stale gossip does not bring it back.
+/// A member that was removed from the table. It is remembered for a while, so that stale gossip does not bring it back.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Forgotten {
     name: Box<str>,
     addr: SocketAddr,
     incarnation: u32,
-    /// Unix time.
+    /// When this entry expires.
     until: u64,
 }
 
@@ -103,7 +107,9 @@ packed! {
 
 /// How many of the saved members a configuration names, and how many it does not.
 pub struct Listed {
+    /// The number of saved members that the setting `members` or `join` names.
     pub named: usize,
+    /// The number of the other saved members.
     pub unnamed: usize,
 }
 

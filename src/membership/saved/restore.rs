@@ -22,10 +22,11 @@ impl Membership {
     pub fn restore(&mut self, now: Instant, date: Date, saved: Saved) {
         self.begin_input(now);
         if saved.incarnation > 0 && self.counters.check_incarnation(saved.incarnation) {
-            // Peers may still have the saved incarnation.
+            // Peers may still have the saved incarnation, and accept our alive message only with a higher one.
             self.me_mut().incarnation = saved.incarnation.saturating_add(1);
             self.broadcast_own_alive();
         }
+        // The peers could not reach the last process at this address, so this process doubts the address too.
         if saved.lost_address == Some(self.config.advertise) {
             self.inbound = Inbound::lost();
         }
@@ -33,6 +34,7 @@ impl Membership {
         self.restore_tombstones(now, date, saved.forgotten);
         self.restore_members(now, date, saved.members);
 
+        // Contact the members that were running, in random order, at the next timeout.
         self.rng.shuffle(&mut self.joins.restored);
         self.joins.rejoin_at = Some(now);
         self.joins.needs_review = true;
@@ -50,6 +52,7 @@ impl Membership {
         }
     }
 
+    /// Adds as many of the saved members as fit the table, and reports if some do not.
     fn restore_members(&mut self, now: Instant, date: Date, members: Vec<SavedMember>) {
         // This node takes one place in the table.
         let room = limits::MEMBERS_MAX - 1;
@@ -62,6 +65,7 @@ impl Membership {
         }
     }
 
+    /// Adds one saved member. It is validated like an alive message from gossip, whose `meta` are the encoded tags.
     fn restore_member(&mut self, now: Instant, date: Date, saved: &SavedMember) {
         let Some(meta) = base64::decode(&saved.tags) else { return };
         let addr = WireAddr::new(saved.addr, saved.mapped);
@@ -93,7 +97,8 @@ impl Membership {
         self.table.insert(member, &mut self.rng);
     }
 
-    /// Builds a member from second-hand data. Returns `None` if it is invalid or already known.
+    /// Builds a member from second-hand data, which is the state file or a peer's member list. Its source is set to a
+    /// peer, which the caller may change. Returns `None` if it is invalid or already known.
     pub(in crate::membership) fn unheard_member(
         &mut self,
         now: Instant,
@@ -110,6 +115,7 @@ impl Membership {
         member.meta_incarnation = alive.incarnation;
         member.heard = false;
         member.source = MemberSource::Peer;
+        // `false`: there are no earlier tags from the same process.
         member.set_meta(now, alive.meta, false);
         member.vsn = alive.vsn.try_into().unwrap_or_default();
         Some(member)
@@ -127,8 +133,8 @@ impl Membership {
         self.events.push_back(Event::Joined { node: node.into(), returned: false });
     }
 
-    /// Whether `member` was restored as running and has failed without being heard, and the state file is recent enough to
-    /// tell our peers so.
+    /// Whether `member` is known only from the state file, where it was running, and has since been declared failed.
+    /// The file must also be recent enough that we may tell our peers about that member.
     pub(in crate::membership) fn is_recent_failure_from_file(&self, now: Instant, member: &Member) -> bool {
         member.source == MemberSource::File
             && member.state == State::Dead
@@ -146,6 +152,8 @@ fn absences_of(saved: &SavedMember, date: Date) -> Absences {
     }
 }
 
+/// Where this node's knowledge of a saved member comes from. `of_file` means an earlier state file, and `hearsay` that
+/// this node has not seen the failure or departure itself.
 fn source_of(saved: &SavedMember) -> MemberSource {
     if saved.of_file {
         return MemberSource::File;
@@ -162,8 +170,9 @@ fn source_of(saved: &SavedMember) -> MemberSource {
 pub(in crate::membership) struct RestoredFile {
     /// The file's timestamp, [`Saved::at`].
     pub at: u64,
-    /// Until when we may tell our peers about the file's members. If the peers have removed one of them since the file was
-    /// written, their tombstones last longer than this, so it does not come back.
+    /// Until when we may tell our peers about the file's members. That is a day after the file's timestamp. If the
+    /// peers have removed such a member since the file was written, their tombstone for it lasts beyond this time. So
+    /// our report cannot bring the member back.
     counts_until: Instant,
 }
 

@@ -28,11 +28,14 @@ impl Membership {
 
 impl Serialize for Saving<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // 5 is the number of fields.
         let mut saved = serializer.serialize_struct("Saved", 5)?;
         saved.serialize_field("incarnation", &self.membership.me().incarnation)?;
         saved.serialize_field("at", &self.timestamp())?;
+        // `Each` writes the items of an iterator as a list.
         saved.serialize_field("members", &Each(|| self.peers().map(|member| self.saved_member(member))))?;
         saved.serialize_field("forgotten", &Each(|| self.forgotten()))?;
+        // This node's own address, if the peers could not reach it there.
         if let Some(addr) = self.membership.lost_address() {
             saved.serialize_field("lost_address", &addr)?;
         }
@@ -41,8 +44,11 @@ impl Serialize for Saving<'_> {
 }
 
 impl Saving<'_> {
-    /// The file's timestamp. While some members are known only from the previous file, it stays that of the previous file.
-    /// Otherwise each restart would extend the time for which we tell our peers about them.
+    /// The file's timestamp, which is normally the present time, rounded down.
+    ///
+    /// A failed member may be known only from the previous state file. We tell our peers about it only for a day after
+    /// that file's timestamp. While there is such a member, the old timestamp is kept, or each restart would begin that
+    /// day anew.
     fn timestamp(&self) -> u64 {
         if let Some(previous) = self.membership.file
             && self.peers().any(|member| self.membership.is_recent_failure_from_file(self.now, member))
@@ -56,6 +62,7 @@ impl Saving<'_> {
         self.membership.members().filter(|member| member.name != self.membership.config.node)
     }
 
+    /// Converts a member to the file's format. [`SavedMember`] explains the fields.
     fn saved_member(&self, member: &Member) -> SavedMember {
         let state = match member.state {
             State::Alive | State::Suspect => SavedState::Alive,
@@ -86,6 +93,7 @@ impl Saving<'_> {
 
     /// The members that were removed from the table recently, and have not answered since.
     fn forgotten(&self) -> impl Iterator<Item = Forgotten> {
+        // A *tombstone* is what remains of such a member.
         let tombstones = self.membership.retention.tombstones.iter();
         tombstones.filter(|tombstone| self.now < tombstone.until && !tombstone.answered).map(|tombstone| {
             Forgotten {

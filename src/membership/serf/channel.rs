@@ -16,7 +16,7 @@ pub(in crate::membership) struct Channel {
     pub passed_on: Broadcasts,
     /// The times and ids of the newest messages, sorted.
     newest: Vec<(u64, u64)>,
-    /// Messages at or before this time are ignored.
+    /// Messages with this Lamport time or a lower one are ignored.
     floor: u64,
     /// This process has received a peer's clock.
     synced: bool,
@@ -33,6 +33,7 @@ impl Channel {
     /// Records a message. Returns false if it is a duplicate or too old.
     pub(super) fn is_news(&mut self, ltime: u64, id: u64) -> bool {
         self.clock = self.clock.max(ltime.saturating_add(1));
+        // A message is also too old if it is more than this many Lamport times behind the clock.
         let window = limits::SERF_SEEN_MAX as u64;
         if ltime <= self.floor || ltime.saturating_add(window) < self.clock {
             return false;
@@ -47,6 +48,7 @@ impl Channel {
         true
     }
 
+    /// Queues a message for gossip. Its time and id serve as its key in the queue.
     pub(super) fn pass_on(&mut self, ltime: u64, id: u64, payload: &[u8]) {
         self.passed_on.push(&format!("{ltime} {id}"), &Message::User(payload).to_bytes());
     }
@@ -55,7 +57,8 @@ impl Channel {
     pub fn handle_clock(&mut self, clock: u64) {
         if !self.synced {
             self.synced = true;
-            // Ignore everything from before this process joined, because it could be a replayed packet.
+            // This is the first clock that we get. All messages before it were sent before this process joined. They
+            // are ignored, because an attacker could have recorded them and be sending them again.
             self.floor = self.floor.max(clock.saturating_sub(1));
         }
         self.clock = self.clock.max(clock);

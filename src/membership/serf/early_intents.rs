@@ -18,6 +18,7 @@ const KEPT_FOR: Duration = Duration::from_secs(300);
 pub(in crate::membership) struct EarlyIntent {
     node: Rc<str>,
     pub intent: Intent,
+    /// When the intent arrived.
     pub heard: Instant,
 }
 
@@ -26,6 +27,7 @@ impl Serf {
     pub(super) fn keep_early_intent(&mut self, now: Instant, node: &str, intent: Intent) -> bool {
         self.expire_early_intents(now);
         let known = self.early_intents.iter().find(|early| *early.node == *node);
+        // `ltime` is the Lamport time, the counter by which Serf orders its messages.
         let known_ltime = known.map_or(0, |early| early.intent.ltime);
         if intent.ltime <= known_ltime || node.len() > limits::NAME_MAX {
             return false;

@@ -23,19 +23,24 @@ const FOREIGN_TIME: Duration = Duration::from_secs(60);
 /// The events and queries that were seen, are being forwarded, or wait for an answer.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Queries {
+    /// The events that were seen, and those that wait to be gossiped. Foreign messages wait here too.
     pub events: Channel,
+    /// The queries that were seen, and those that wait to be gossiped.
     pub queries: Channel,
     /// When each recent foreign message was forwarded, and its hash.
     foreign: VecDeque<(Instant, u64)>,
+    /// The queries that have changed the encryption keys, and are answered once the keys are stored.
     pub(super) about_keys: KeyQueries,
 }
 
 impl Queries {
+    /// Whether no message waits to be gossiped.
     pub fn is_empty(&self) -> bool {
         self.queries.passed_on.is_empty() && self.events.passed_on.is_empty()
     }
 
-    /// See [`Broadcasts::take`]. Queries go first, because their sender is waiting.
+    /// Offers the waiting messages to `put`, which adds one to a packet and returns whether it did. A message leaves
+    /// its queue once it was sent `limit` times. Queries go first, because their sender is waiting.
     pub fn take(&mut self, limit: u32, put: &mut impl FnMut(&[u8]) -> bool) {
         self.queries.passed_on.take(limit, &mut *put);
         self.events.passed_on.take(limit, put);
@@ -72,7 +77,8 @@ impl Membership {
         }
     }
 
-    /// Forwards another node's query response.
+    /// Forwards another node's answer to a query. Serf agents may send an answer through other members too, in case the
+    /// direct packet is lost.
     pub(super) fn handle_relay(&mut self, relay: &Relay<'_>) {
         if let Some(to) = self.peer_addr(relay.addr, relay.port)
             && !relay.message.is_empty()
@@ -101,6 +107,7 @@ impl Membership {
             return self.counters.refuse(Refusal::UserMessages);
         }
         seen.push_back((now, id));
+        // A foreign message has no Lamport time, so 0 stands in for it.
         self.queries.events.pass_on(0, id, payload);
     }
 

@@ -19,6 +19,7 @@ impl Membership {
         if !self.counters.check_lamport_time(intent.ltime) {
             return;
         }
+        // Keep this node's Lamport clock ahead of the time that it has just seen.
         self.serf.witness(intent.ltime);
 
         let is_false_leave = intent.is_leave && *node == *self.config.node && self.leaving.is_none();
@@ -29,9 +30,11 @@ impl Membership {
         }
     }
 
-    /// Returns whether the intent is new. A leave intent turns a failed member into a left one, like `serf force-leave`.
+    /// Stores an intent about `node`, and returns whether it is new. A leave intent turns a failed member into a left
+    /// one, like `serf force-leave`.
     pub(super) fn apply_intent(&mut self, now: Instant, node: &str, intent: Intent) -> bool {
         let Some(member) = self.table.get_mut(node) else {
+            // The member is not known yet, so its intent is kept until it appears.
             return self.serf.keep_early_intent(now, node, intent);
         };
         if intent.ltime <= member.intent_ltime {
@@ -48,14 +51,15 @@ impl Membership {
         true
     }
 
-    /// Overrides a leave intent about this node, unless our last join intent already does.
+    /// Overrides a leave intent about this node, unless our last join intent already does. `own_join` is the Lamport
+    /// time of that intent, or 0 if we have sent none.
     pub(super) fn correct_false_leave(&mut self, ltime: u64) {
         if ltime >= self.serf.own_join {
             self.announce_join();
         }
     }
 
-    /// Sends a join intent after the first successful join only.
+    /// Gossips a join intent, unless this process has already sent one. Call it after each successful join.
     pub(in crate::membership) fn announce_first_join(&mut self) {
         if self.serf.own_join == 0 {
             self.announce_join();
@@ -68,6 +72,7 @@ impl Membership {
             return;
         }
         let node = self.config.node.clone();
+        // Take the next Lamport time, and advance the clock past it.
         let ltime = self.serf.clock;
         self.serf.witness(ltime);
         self.serf.own_join = ltime;

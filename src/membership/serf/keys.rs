@@ -20,6 +20,7 @@ const NOT_READABLE: &str = "invalid key change request; nothing was changed";
 /// The queries that are answered once the keys are stored.
 #[derive(Debug, Default)]
 pub(super) struct KeyQueries {
+    /// The id of each waiting query and where its answer goes, oldest first.
     waiting: VecDeque<(QueryId, Asker)>,
     last_id: QueryId,
 }
@@ -41,6 +42,7 @@ impl Membership {
         possible
     }
 
+    /// Puts `keys` into use. Connections that are already open can still decrypt with the old ones.
     fn swap_keys(&mut self, keys: KeyRing) {
         let envelope = Envelope { keys, ..(*self.envelope).clone() };
         self.streams.keep_keys(&self.envelope, &envelope);
@@ -49,6 +51,7 @@ impl Membership {
 
     /// Handles a query that asks for a change of the keys.
     pub(super) fn handle_key_query(&mut self, asker: Asker, query: &Query<'_>, change: KeyChange) {
+        // The sender's name, for the log. A name that is too long is left out.
         let from = Rc::from(if query.source_node.len() <= limits::NAME_MAX { query.source_node } else { "" });
         let Ok(key) = requested_key(query.payload) else {
             return self.refuse_key_query(asker, change, from, NOT_READABLE.into());
@@ -69,9 +72,9 @@ impl Membership {
         self.events.push_back(Event::KeysRefused { change, from, error });
     }
 
-    /// Returns whether the keys changed.
+    /// Installs `key`, makes it the one that encrypts, or removes it. Returns whether the keys changed.
     fn change_keys(&mut self, change: KeyChange, key: &[u8]) -> Result<bool, Box<str>> {
-        // Without keys, the query was not authenticated.
+        // Without encryption, anybody could have sent the query.
         if self.envelope.keys.is_empty() {
             return Err(NOT_ENCRYPTED.into());
         }
@@ -112,7 +115,8 @@ impl Membership {
         self.finish_input(now);
     }
 
-    /// The list always fits one answer, because there are at most [`limits::KEYS_MAX`] keys.
+    /// Answers a query for the list of keys. The list always fits one answer, because there are at most
+    /// [`limits::KEYS_MAX`] keys.
     pub(super) fn list_keys(&mut self, asker: Asker) {
         if self.envelope.keys.is_empty() {
             return self.respond_about_keys(asker, false, NOT_ENCRYPTED);
@@ -121,6 +125,7 @@ impl Membership {
         self.respond(asker, &response);
     }
 
+    /// Sends an answer that says whether the query has succeeded, and lists no keys.
     fn respond_about_keys(&mut self, asker: Asker, is_success: bool, message: &str) {
         self.respond(asker, &key_response(is_success, message, &[]));
     }

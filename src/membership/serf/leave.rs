@@ -10,7 +10,8 @@ use crate::membership::{Event, Membership, State};
 use crate::time::Instant;
 use crate::wire::serf::SerfMessage;
 
-/// The minimum time between the leave intent and the dead message. memberlist processes its queue newest first.
+/// The minimum time between the leave intent and the dead message. memberlist handles the newest of its received
+/// messages first. Without this lead, a peer could therefore handle the dead message before the intent.
 const INTENT_LEAD: Duration = Duration::from_millis(300);
 /// The time limit for gossiping the intent, and again for the dead message (Serf: `BroadcastTimeout`).
 const STEP_MAX: Duration = Duration::from_secs(5);
@@ -25,6 +26,7 @@ const LEAVE_STREAMS: usize = 3;
 #[derive(Clone, Copy)]
 pub(in crate::membership) struct Leave {
     step: LeaveStep,
+    /// When the gossip of the latest message, the intent or the dead message, began.
     since: Instant,
     /// When to check the step. `None` once the last one is complete.
     pub next_at: Option<Instant>,
@@ -60,9 +62,11 @@ impl Membership {
         self.finish_input(now);
     }
 
+    /// The first step: gossips the leave intent, and also sends it to a few members by TCP.
     fn announce_leave(&mut self, now: Instant) {
         self.leaving = Some(Leave::begin(now, LeaveStep::Intent));
         let me = self.config.node.clone();
+        // Serf orders intents by a counter, the Lamport time. Take its next value, and advance the clock past it.
         let ltime = self.serf.clock;
         self.serf.witness(ltime);
         self.me_mut().set_intent(Intent { ltime, is_leave: true });
@@ -76,6 +80,7 @@ impl Membership {
         }
     }
 
+    /// The second step: gossips the dead message about this node.
     fn announce_dead(&mut self, now: Instant) {
         self.leaving = Some(Leave::begin(now, LeaveStep::Dead));
         self.declare_dead(now, &self.config.node.clone());
@@ -100,9 +105,11 @@ impl Membership {
                 leave.next_at = Some(now + POLL_INTERVAL)
             }
 
+            // The intent has been sent, but the dead message must not follow too soon.
             LeaveStep::Intent if has_peers && now.since(leave.since) < INTENT_LEAD => {
                 leave.next_at = Some(leave.since + INTENT_LEAD);
             }
+            // The step is complete.
             LeaveStep::Intent => return self.announce_dead(now),
             LeaveStep::Dead => {
                 leave.step = LeaveStep::Linger;

@@ -42,11 +42,13 @@ pub(super) struct Serf {
     pub broadcasts: Broadcasts,
     /// The newest intents about members that are not known (yet).
     pub early_intents: VecDeque<EarlyIntent>,
-    /// The Lamport time of our last join intent, or 0.
+    /// The Lamport time of our last join intent, or 0 if we have sent none.
     own_join: u64,
 }
 
 impl Serf {
+    /// `delegate_versions` are the configured protocol versions of the program on top of memberlist. They are all 0 if
+    /// that program is not Serf.
     pub fn new(delegate_versions: [u8; 3]) -> Self {
         Self { active: delegate_versions != [0; 3], clock: 1, ..Self::default() }
     }

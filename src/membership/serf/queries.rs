@@ -1,4 +1,5 @@
-//! Answers Serf's *queries*: questions that an agent gossips to the cluster, and that each member answers directly by UDP.
+//! Answers Serf's *queries*: questions that a Serf agent gossips to the cluster, and that each member answers directly
+//! by UDP.
 //!
 //! picored acknowledges every query that asks for it. It answers only Serf's own queries, about the encryption keys
 //! (`keys.rs`) and about two agents that have the same name.
@@ -21,10 +22,12 @@ pub(super) struct Asker {
 }
 
 impl Membership {
+    /// Acknowledges a query if it asks for that, and answers it if it is one of Serf's own.
     pub(super) fn answer_query(&mut self, query: &Query<'_>) {
         let Some(to) = self.peer_addr(query.addr, query.port) else { return };
         let asker = Asker { to, ltime: query.ltime, id: query.id };
         if query.wants_ack() {
+            // `true`: this is only an acknowledgement, so it has no payload.
             self.send_response(asker, true, &[]);
         }
 
@@ -47,7 +50,8 @@ impl Membership {
         if is_members { Some(to) } else { None }
     }
 
-    /// Tells an agent which address owns the disputed `name`. A node does not vote on its own name.
+    /// Tells a Serf agent which address has the disputed `name` in our member list. The agent goes by the majority of
+    /// such answers. This node gives none if the name is its own.
     fn answer_conflict(&mut self, asker: Asker, name: &[u8]) {
         let Ok(name) = core::str::from_utf8(name) else { return };
         let Some(member) = self.table.get(name).filter(|member| member.name != self.config.node) else {
@@ -66,6 +70,7 @@ impl Membership {
         self.respond(asker, &response);
     }
 
+    /// Sends the answer to a query.
     pub(super) fn respond(&mut self, asker: Asker, payload: &[u8]) {
         self.send_response(asker, false, payload);
     }

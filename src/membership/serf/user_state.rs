@@ -13,8 +13,10 @@ use crate::wire;
 use crate::wire::serf::UserState;
 
 impl Serf {
-    /// Encodes Serf's part of a push/pull, which is empty without Serf. Members that left without an intent are not
-    /// listed as left: Serf agents consider them failed, and listing them would make the agents disagree.
+    /// Encodes Serf's part of a push/pull, which is empty without Serf.
+    ///
+    /// A member is listed as left only if its last intent was a leave intent. Serf agents take any other departed
+    /// member for failed. If we listed it as left, the agents that talk to us would disagree with the rest.
     pub fn encode_user_state(&self, members: &[Member], queries: &Queries) -> Vec<u8> {
         let mut out = Vec::new();
         if self.active {
@@ -45,6 +47,7 @@ impl Membership {
         };
         self.merge_clocks(&state);
 
+        // Turn each member's entry back into an intent.
         state.left_members.sort_unstable();
         for (node, ltime) in state.status_ltimes {
             let has_left = state.left_members.binary_search(&node).is_ok();
@@ -54,6 +57,7 @@ impl Membership {
         }
     }
 
+    /// Advances our three Lamport clocks to the peer's. `check_lamport_time` rejects an implausibly high value.
     fn merge_clocks(&mut self, state: &UserState<'_>) {
         if state.ltime > 0 && self.counters.check_lamport_time(state.ltime) {
             // The peer's clock is the next time that it would use, so the last used one is one less.
@@ -67,12 +71,14 @@ impl Membership {
         }
     }
 
+    /// Applies an intent from the peer's list. If it wrongly says that this node leaves, we gossip a correction.
     fn merge_intent(&mut self, now: Instant, node: &str, intent: Intent) {
         if !self.counters.check_lamport_time(intent.ltime) {
             return;
         }
-        // The clock must pass this time too. Otherwise each push/pull would raise a left member's time further beyond all
-        // clocks, and its next join intent would look outdated.
+        // Advance our clock past this time. The time of a member that has left grows by one with each push/pull, as
+        // `handle_user_state` shows. If the clocks did not follow, that member's next join intent would get a lower
+        // time, and be ignored as outdated.
         self.serf.witness(intent.ltime);
 
         if *node != *self.config.node {

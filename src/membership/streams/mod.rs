@@ -29,11 +29,14 @@ struct Stream {
     id: StreamId,
     peer: SocketAddr,
     purpose: StreamPurpose,
+    /// When the stream is closed if its exchange has not finished.
     deadline: Instant,
+    /// Collects the received bytes until they form a message.
     reader: Reader,
-    /// The message to send once connected; `None` afterwards. If it is empty, the member list is encoded then.
+    /// The message to send once connected. It is `None` after it was sent, and on a stream that the peer has opened. An
+    /// empty message stands for a large member list, which is encoded only once the connection is made.
     request: Option<Vec<u8>>,
-    /// The settings for decrypting, with both the old and the new keys, if those changed after the stream was opened.
+    /// Set if the encryption keys have changed since the stream was opened. It has both the old and the new keys.
     envelope: Option<Rc<Envelope>>,
 }
 
@@ -79,13 +82,14 @@ impl Streams {
         self.open.iter().position(|stream| stream.id == id)
     }
 
-    /// Whether enough of our own streams would be left for probes and joins.
+    /// Whether this node can open a stream that is not urgent. Two of the streams that are reserved for its own
+    /// requests must stay free after that, for probes and joins.
     pub fn has_spare(&self) -> bool {
         self.open.iter().filter(|stream| !stream.is_accepted()).count() < limits::OWN_STREAMS - 2
     }
 
-    /// Whether the stream at `at` may buffer `more` bytes. Incoming streams must leave room for one of ours, or a
-    /// few stalled peers could block all our requests.
+    /// Whether the stream at `at` may buffer `more` bytes. All streams share one limit. Incoming streams must leave
+    /// room for one of ours, or a few stalled peers could block all our requests.
     fn has_room(&self, at: usize, more: usize) -> bool {
         let stream = &self.open[at];
         let of_all: usize = self.open.iter().map(|open| open.reader.held()).sum();
@@ -101,6 +105,7 @@ impl Streams {
             let removed = old_ring.keys.iter().filter(|key| !new.keys.keys.contains(key));
             let mut ring = new.keys.clone();
             ring.keys.extend(removed.cloned());
+            // Keep at most one full set of new keys and one of old ones.
             ring.keys.truncate(2 * limits::KEYS_MAX);
             stream.envelope = Some(Rc::new(Envelope { keys: ring, ..new.clone() }));
         }
@@ -112,6 +117,7 @@ impl Streams {
             if let StreamPurpose::PushPull { cause } = &mut stream.purpose
                 && let SyncCause::Target(old_index) = *cause
             {
+                // If the entry is gone, the exchange goes on as an ordinary one with a member.
                 *cause = new_index(old_index).map_or(SyncCause::Member, SyncCause::Target);
             }
         }
@@ -137,6 +143,7 @@ impl Membership {
         true
     }
 
+    /// Registers a stream that either side opens. Returns `None` if too many are open.
     fn add_stream(
         &mut self,
         peer: SocketAddr,
@@ -156,6 +163,7 @@ impl Membership {
 
     /// Sends the reply on a stream that the peer has opened.
     fn reply(&mut self, at: usize, body: &[u8]) {
+        // `seal` compresses and encrypts. `false` says that we have not opened the connection.
         let bytes = stream::seal(&self.envelope, false, self.outbox.nonces.next(), body);
         self.counters.bytes_out += bytes.len() as u64;
         self.actions.push_back(Action::StreamSend { id: self.streams.open[at].id, bytes });

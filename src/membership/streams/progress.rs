@@ -17,12 +17,14 @@ const UNREADABLE: &str = "its answer is unreadable (another key, label or protoc
 const NO_ANSWER: &str = "no answer in time";
 
 impl Membership {
+    /// Takes the driver's report about the stream `id`. A report about a stream that is already closed is ignored.
     pub fn handle_stream(&mut self, now: Instant, id: StreamId, event: StreamEvent<'_>) {
         self.begin_input(now);
         if let Some(at) = self.streams.position(id) {
             match event {
                 StreamEvent::Connected => self.stream_connected(now, at),
                 StreamEvent::Data(bytes) => self.stream_data(now, at, bytes),
+                // An empty reason means that there was no error: the peer has simply closed the connection.
                 StreamEvent::Closed("") => self.stream_failed(now, at, "closed without an answer"),
                 StreamEvent::Closed(reason) => self.stream_failed(now, at, reason),
             }
@@ -30,32 +32,37 @@ impl Membership {
         self.finish_input(now);
     }
 
+    /// Closes the streams whose time limit has passed.
     pub(in crate::membership) fn expire_streams(&mut self, now: Instant) {
         while let Some(at) = self.streams.open.iter().position(|stream| stream.deadline <= now) {
             self.end_stream(now, at, JoinError::new(NO_ANSWER), NO_ANSWER);
         }
     }
 
+    /// Sends the stream's request.
     fn stream_connected(&mut self, now: Instant, at: usize) {
         let Some(mut request) = self.streams.open[at].request.take() else { return };
         let stream = &self.streams.open[at];
-        // A large member list is encoded only now.
+        // An empty request stands for a large member list, whose encoding was put off until the connection succeeds.
         if request.is_empty()
             && let StreamPurpose::PushPull { cause } = stream.purpose
         {
             request = self.encode_table(now, Exchange::Request(cause));
         }
 
+        // `seal` compresses and encrypts. `true` says that we have opened the connection.
         let bytes = stream::seal(&self.envelope, true, self.outbox.nonces.next(), &request);
         self.counters.bytes_out += bytes.len() as u64;
         self.actions.push_back(Action::StreamSend { id: stream.id, bytes });
 
+        // One of Serf's messages (`User`) gets no reply.
         let expects_reply = !matches!(stream.purpose, StreamPurpose::User);
         if !expects_reply {
             self.close_stream(at);
         }
     }
 
+    /// Collects received bytes, and handles the message once it is complete.
     fn stream_data(&mut self, now: Instant, at: usize, bytes: &[u8]) {
         self.counters.bytes_in += bytes.len() as u64;
         if !self.streams.has_room(at, bytes.len()) {
@@ -64,6 +71,7 @@ impl Membership {
         }
 
         let stream = &mut self.streams.open[at];
+        // A stream has encryption keys of its own if the node's keys have changed while it was open.
         let envelope = stream.envelope.as_ref().unwrap_or(&self.envelope);
         match stream.reader.feed(envelope, bytes) {
             Ok(None) => {}
@@ -83,6 +91,8 @@ impl Membership {
             (StreamPurpose::Accepted, request) => self.serve(now, at, request),
             (&StreamPurpose::PushPull { cause }, StreamMessage::PushPull(mut table)) => {
                 let peer = self.close_stream(at).peer;
+                // Set aside the entries that list a failed or suspect member as alive, if they first need a ping as
+                // proof.
                 self.defer_refutations(now, &mut table, peer);
                 self.push_pull_answered(now, peer, cause, &table);
             }
@@ -104,10 +114,11 @@ impl Membership {
         }
     }
 
+    /// Ends a stream whose message exceeds the size limit.
     fn stream_too_long(&mut self, now: Instant, at: usize) {
         let reason = format!("it sends {}", Refusal::Exchange);
         let stream = &self.streams.open[at];
-        // `stream_failed` reports only the requests that this node has made.
+        // `stream_failed` reports nothing for a stream that the peer has opened, so that case is reported here.
         if stream.is_accepted() {
             let error = Some(reason.as_str().into());
             self.events.push_back(Event::Synced { addr: stream.peer, join: false, error });
@@ -115,6 +126,8 @@ impl Membership {
         self.stream_failed(now, at, &reason);
     }
 
+    /// Ends a stream whose bytes cannot be decrypted or decoded. If `problem` has a text for the peer, sends that
+    /// first.
     fn stream_unreadable(&mut self, now: Instant, at: usize, problem: StreamError) {
         self.counters.count_bad(problem.error);
         if let Some(text) = problem.reply {
@@ -132,7 +145,8 @@ impl Membership {
         self.end_stream(now, at, error, reason);
     }
 
-    /// Closes a failed stream. A push/pull is reported with `error`, and a ping with `reason`.
+    /// Closes a failed stream, and tells the code that waits for it. A push/pull is reported with `error`, which also
+    /// says whether the peer was reachable. A ping is reported with the bare `reason`.
     fn end_stream(&mut self, now: Instant, at: usize, error: JoinError, reason: &str) {
         let stream = self.close_stream(at);
         match stream.purpose {

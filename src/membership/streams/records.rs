@@ -19,8 +19,8 @@ const RECORDS_TIMEOUT: Duration = Duration::from_secs(3);
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Membership {
-    /// Asks the member `node` for its records. Exactly one [`Event::RecordsReceived`] follows. A `request` that is not
-    /// empty asks for its history instead.
+    /// Asks the member `node` for its records if `request` is empty. Otherwise asks for its history, and `request` is
+    /// the agent's encoded question. In both cases, exactly one [`Event::RecordsReceived`] follows.
     pub fn request_records(&mut self, now: Instant, node: &str, request: &[u8]) {
         self.begin_input(now);
         let is_history = !request.is_empty();
@@ -57,6 +57,7 @@ impl Membership {
     }
 }
 
+/// Wraps a request or an answer as a message. `passing_buffer` gives a buffer that leaves no memory in use afterwards.
 fn records_message(payload: &[u8]) -> Vec<u8> {
     let mut message = passing_buffer(payload.len());
     stream::encode_records(payload, &mut message);

@@ -29,7 +29,7 @@ impl Membership {
         self.open_stream(to, StreamPurpose::Ping { seq }, request, deadline)
     }
 
-    /// Sends one of Serf's messages by TCP. To memberlist, that is a user message.
+    /// Sends one of Serf's messages by TCP. The gossip protocol calls it a *user message*.
     pub(in crate::membership) fn send_user(&mut self, now: Instant, to: SocketAddr, payload: &[u8]) {
         let mut request = Vec::new();
         stream::encode_user(payload, &mut request);
@@ -37,7 +37,7 @@ impl Membership {
         self.open_stream(to, StreamPurpose::User, request, deadline);
     }
 
-    /// Starts a push/pull with `to`, unless one is under way.
+    /// Starts a push/pull with `to`, unless one is under way. One that is slow to connect does not count.
     pub(in crate::membership) fn sync_with(&mut self, now: Instant, to: SocketAddr) {
         let is_under_way = self.streams.open.iter().any(|stream| {
             let is_push_pull = matches!(stream.purpose, StreamPurpose::PushPull { .. });
@@ -51,8 +51,9 @@ impl Membership {
     /// Whether a push/pull has been connecting for [`RETRY_MIN`] or more. It then probably began when the peer was
     /// unreachable, and a new attempt may succeed sooner.
     fn is_slow_to_connect(&self, now: Instant, stream: &Stream) -> bool {
+        // The request is taken out of the stream as soon as it is connected.
         let is_connecting = stream.request.is_some();
-        // The deadline is `tcp_timeout` after the stream was opened.
+        // The deadline is `tcp_timeout` after the stream was opened, so this says `opened + RETRY_MIN <= now`.
         is_connecting && stream.deadline + RETRY_MIN <= now + self.config.timing.tcp_timeout
     }
 
@@ -64,7 +65,8 @@ impl Membership {
         cause: SyncCause,
     ) -> bool {
         // A large list is encoded only once we are connected, and until then the request is empty. Encoding it for each
-        // attempt to reach a dead server would be most of a node's work.
+        // attempt to reach a dead server would be most of a node's work. `STREAMS_MAX` serves here only as the number
+        // of members above which a list counts as large.
         let is_large = self.members().len() > limits::STREAMS_MAX;
         let request = if is_large { Vec::new() } else { self.encode_table(now, Exchange::Request(cause)) };
         let deadline = now + self.config.timing.tcp_timeout;
@@ -79,6 +81,7 @@ impl Membership {
     }
 }
 
+/// Whether `stream` is the TCP ping with the number `ping_seq`, or a push/pull of the operator's request `id`.
 fn belongs_to(stream: &Stream, ping_seq: Option<u32>, id: TryId) -> bool {
     match stream.purpose {
         StreamPurpose::Ping { seq } => ping_seq == Some(seq),

@@ -10,7 +10,8 @@ use crate::wire::stream::PushPull;
 pub(in crate::membership) enum SyncCause {
     /// To bring our table and a member's into agreement.
     Member,
-    /// To fetch what the exchange just before could not carry: a suspect's denial of the suspicion, or our long tags.
+    /// A second exchange with the same peer, right after the first. It fetches the peer's denial if the first has told
+    /// it that it is suspected. Or it brings the peer those of our tags that are too long for gossip.
     FollowUp,
     /// To join the entry of the setting `join` that has this index.
     Target(usize),
@@ -29,6 +30,7 @@ impl SyncCause {
 /// One half of a push/pull.
 #[derive(Clone, Copy)]
 pub(in crate::membership) enum Exchange<'a> {
+    /// The table that this node sends when it starts an exchange.
     Request(SyncCause),
     /// The reply to a peer that has sent this table.
     Reply(&'a PushPull<'a>),

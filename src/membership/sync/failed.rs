@@ -1,4 +1,5 @@
-//! Learns from the entries for failed members in a peer's member list. memberlist ignores such entries.
+//! Learns from the entries for failed members in a peer's member list. memberlist, the Go library whose protocol
+//! picored speaks, ignores such an entry unless it has the member as running.
 //!
 //! picored needs them. A node that joins after par1 has failed must still know of par1, to count its vote and to remove its
 //! address from DNS. Of two entries for a member, the one with the higher *incarnation* is the newer. `meta` is a member's
@@ -15,6 +16,7 @@ impl Membership {
     pub(super) fn merge_failed(&mut self, now: Instant, node: &NodeState<'_>) {
         self.take_later_failure(now, node);
         self.take_last_tags(now, node);
+        // A member that was removed from our list recently is not added again.
         if !self.is_forgotten(now, node.name) {
             self.add_failed(now, node);
         }
@@ -26,6 +28,8 @@ impl Membership {
         if self.table.members().len() >= limits::MEMBERS_MAX {
             return self.refuse_member(node.name);
         }
+        // An *intent* is a member's announcement that it joins or leaves on purpose. It may have arrived before this
+        // entry.
         if let Some(early) = self.serf.take_early_intent(now, node.name) {
             member.set_intent(early.intent);
         }
@@ -39,10 +43,12 @@ impl Membership {
         }
     }
 
-    /// Turns a member that has left into a failed one, if the peer's entry is newer. It has then returned and failed while
-    /// this node was away, so it votes and may still serve visitors.
+    /// Turns a member that has left into a failed one, if the peer's entry is newer. The member must then have returned
+    /// and failed while this node was away. The difference matters: unlike a member that has left, a failed one keeps
+    /// its vote and may still serve visitors.
     fn take_later_failure(&mut self, now: Instant, node: &NodeState<'_>) {
         let Some(member) = self.table.get_mut(node.name) else { return };
+        // `said_goodbye` means that the member has itself told us that it leaves.
         let has_left = member.state == State::Left && member.said_goodbye;
         if !has_left || !has_same_address(node, member) || node.incarnation <= member.incarnation {
             return;
@@ -67,6 +73,7 @@ impl Membership {
             return;
         }
 
+        // `false`: the member has not kept running since its old tags, so they must not be relied on.
         member.set_meta(now, node.meta, false);
         member.meta_incarnation = node.incarnation;
         member.incarnation = member.incarnation.max(node.incarnation);

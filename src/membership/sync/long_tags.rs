@@ -1,7 +1,8 @@
 //! Sends, receives and requests *long tags*: tags that exceed the 512 bytes of metadata (`meta`) that gossip carries.
 //!
-//! They travel only in a *push/pull*, the exchange of member lists (*tables*) over TCP. Each entry of a table has a field
-//! for them. It has the tags, or is empty to say "I lack them", or is absent.
+//! They travel only in a *push/pull*, the exchange of member lists (*tables*) over TCP. Each entry of a table has a
+//! field for them. That field has three forms: it contains the tags, it is empty to say "I lack them", or it is absent
+//! and says nothing.
 
 use core::net::SocketAddr;
 
@@ -29,6 +30,7 @@ impl Membership {
 
         let is_own = member.name == self.config.node;
         let is_wanted = match exchange {
+            // A routine exchange (`Member`) goes without them. A join or a follow-up exchange has them.
             Exchange::Request(cause) => is_own && cause != SyncCause::Member,
             Exchange::Reply(table) => lacks_long_tags(table, member),
         };
@@ -45,7 +47,8 @@ impl Membership {
     /// Stores the long tags from an entry of a peer's table, if they are the ones that its member has announced.
     pub(super) fn take_long_tags(&mut self, node: &NodeState<'_>) {
         let Some(bytes) = node.long_tags else { return };
-        // Failed members keep their long tags, so allow for twice the limit.
+        // Limit the memory for long tags. `LONG_TAGS_NODES_MAX` is the most servers that such a cluster may have.
+        // Failed members keep their long tags too, so twice as many are stored.
         let stored = self.members().filter(|m| *m.name != *node.name && has_long_tags(m)).count();
         if stored >= 2 * LONG_TAGS_NODES_MAX {
             return;
@@ -64,6 +67,8 @@ impl Membership {
         for member in self.table.members_mut() {
             let is_running = member.is_known_to_run();
             let Some(long) = &mut member.long_tags else { continue };
+            // The tags have stayed away for so long that the old ones no longer count, or that they are overdue. The
+            // event tells the agent to read the member's tags again.
             if long.handle_timeout(now, &member.meta) {
                 self.events.push_back(Event::LastTags { node: member.name.clone() });
             }
@@ -110,7 +115,7 @@ fn lacks_long_tags(table: &PushPull<'_>, member: &Member) -> bool {
         None => true,
         // The peer has the same metadata, so it says itself whether it lacks the long tags.
         Some(known) if *known.meta == *member.meta => known.long_tags == Some(&[]),
-        // The peer has other metadata. It needs ours, unless its own is newer.
+        // The peer has other metadata. It needs ours, unless its own is newer, which a higher `incarnation` shows.
         Some(known) => known.incarnation <= member.incarnation,
     }
 }

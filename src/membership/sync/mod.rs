@@ -27,13 +27,15 @@ use crate::time::Instant;
 use crate::wire::{Claim, Ping};
 pub(super) use cause::{Exchange, SyncCause};
 
-/// The latest time after the start for the first periodic push/pull. It comes at a random time in the last three quarters
-/// of this.
+/// The latest time after the start for the first periodic push/pull. It comes at a random time between a quarter of
+/// this and all of it, so after 5 to 20 s.
 const FIRST_PUSH_PULL: Duration = Duration::from_secs(20);
 
+/// When the next push/pull is due, and when the rate-limited ones last began.
 pub(super) struct SyncSchedule {
     /// The time of the next periodic push/pull.
     pub next_at: Instant,
+    /// No periodic push/pull has been started yet.
     is_first: bool,
     /// When [`Membership::sync_about_unknown_dead`] last started a push/pull.
     unknown_dead_at: Option<Instant>,
@@ -53,7 +55,8 @@ impl Membership {
     /// Starts a push/pull with a random member and schedules the next one.
     pub(super) fn periodic_push_pull(&mut self, now: Instant) {
         let interval = push_pull_scale(self.config.timing.push_pull_interval, self.estimated_members(now));
-        // A random first pause spreads out nodes that started together.
+        // The pause between the first and the second push/pull is random too. That spreads out nodes that started
+        // together.
         let pause = if self.sync.is_first { self.rng.duration_below(interval) } else { interval };
         self.sync.is_first = false;
         self.sync.next_at = now + pause;
@@ -82,6 +85,7 @@ impl Membership {
     /// message may deny a suspicion, or announce a new address after a restart.
     pub(super) fn ask_for_table(&mut self, now: Instant, node: &str) {
         let Some(member) = self.table.get_mut(node) else { return };
+        // `ask_now` is the rate limit. It returns whether enough time has passed, and then records the new request.
         if ask_now(&mut member.asked_at, now) {
             let addr = member.addr;
             self.sync_with(now, addr);
@@ -91,6 +95,7 @@ impl Membership {
     /// Fetches the sender's table when an unknown member is declared dead. That member was already failing when we joined,
     /// and its address may still be published.
     pub(super) fn sync_about_unknown_dead(&mut self, now: Instant, claim: &Claim<'_>) {
+        // `claim` says that `node` is dead according to `from`. A member that leaves says so about itself.
         let has_left_on_purpose = claim.from == claim.node;
         if has_left_on_purpose || self.is_forgotten(now, claim.node) || self.leaving.is_some() {
             return;
@@ -102,9 +107,9 @@ impl Membership {
         }
     }
 
-    /// Fetches the sender's table when a node that knows no members is pinged. Such a node restarted before its
-    /// peers noticed, so they gossip nothing to it, and it may have no join targets. Only the packet's source is
-    /// contacted.
+    /// Fetches the sender's table when a node that knows no members is pinged. Such a node restarted before its peers
+    /// noticed, so they gossip nothing to it, and it may have no join targets. The request goes to the IP address that
+    /// the packet came from, and never to one that the ping merely names.
     pub(super) fn sync_if_pinged_alone(&mut self, now: Instant, from: SocketAddr, ping: &Ping<'_>) {
         let is_alone = self.members().len() <= 1;
         if is_alone && *ping.source.node != *self.config.node && ask_now(&mut self.sync.pinged_alone_at, now)
@@ -115,7 +120,8 @@ impl Membership {
     }
 }
 
-/// Scales the interval by `ceil(log2(members / 32)) + 1` above 32 members (memberlist's pushPullScale).
+/// Lengthens the interval in a large cluster: twice as long for 33 to 64 members, three times for 65 to 128, and so on
+/// (memberlist's pushPullScale).
 fn push_pull_scale(interval: Duration, members: usize) -> Duration {
     const SCALE_FROM: usize = 32;
     interval * (members.max(SCALE_FROM).next_power_of_two().ilog2() - SCALE_FROM.ilog2() + 1)

@@ -20,8 +20,10 @@ impl Membership {
         cause: SyncCause,
         table: &PushPull<'_>,
     ) {
+        // If the reply shows that we have connected to ourselves, that address is not tried again.
         self.note_own_address(cause, peer, table);
         let error = match self.merge(now, table, Some(peer)) {
+            // Even a merged table may not count as a join, for example if the peer has the name of another member.
             Ok(()) => self.join_error(cause, peer, table).map(Box::from),
             Err(error) => Some(error),
         };
@@ -37,12 +39,13 @@ impl Membership {
         if cause == SyncCause::FollowUp {
             return false;
         }
-        // A suspect has replied before it read that it is suspected. So its denial is not in this reply, and its gossip may
-        // not reach anybody.
+        // The peer is a suspect. It has sent its reply before it read in our table that it is suspected. So its denial
+        // is not in this reply, and its gossip may not reach anybody. The second exchange fetches the denial.
         if self.members().any(|m| m.addr == peer && m.state == State::Suspect) {
             return true;
         }
-        // We bring the peer the tags that are too long for gossip, because a firewall may keep it from fetching them.
+        // A routine exchange (`Member`) does not carry our tags that are too long for gossip. If the peer lacks them,
+        // the second exchange brings them, because a firewall may keep the peer from fetching them.
         cause == SyncCause::Member && self.peer_lacks_own_long_tags(table)
     }
 
@@ -56,7 +59,9 @@ impl Membership {
     ) {
         match cause {
             SyncCause::Member | SyncCause::FollowUp => {}
+            // An entry of the setting `join`. `target_tried` reports the result itself.
             SyncCause::Target(index) => return self.target_tried(now, index, peer, error),
+            // A member from the state file. The next one is contacted, whatever the result.
             SyncCause::Restored => {
                 self.rejoin_next(now);
                 if error.is_some() {

@@ -18,7 +18,8 @@ use crate::time::Instant;
 pub struct Lead {
     /// The newest release among the servers that are ahead.
     pub release: u64,
-    /// The number of the newest [`super::Content`] among those servers, or 0 if they announce none.
+    /// The number of the newest [`super::Content`] among those servers, or 0 if they announce none. It rises with each
+    /// change of the site's files or pages.
     pub content_number: u32,
     pub servers_ahead: usize,
 }
@@ -36,7 +37,9 @@ pub(super) fn lead(own: Version, peers: &[Peer]) -> Option<Lead> {
     let newest = ahead.iter().copied().reduce(Version::newest)?;
     let content_number = newest.content.map_or(0, |content| content.number);
 
-    // A change that only one server has, and that was made while its picored did not run, may be a restored backup.
+    // An odd content number (`% STEP != 0`) stands for a change that was made while that server's picored did not run.
+    // If only one server is ahead, and only by such a change, it may have been restored from a backup. Its content may
+    // then really be older.
     let may_be_backup = ahead.len() == 1 && content_number % STEP != 0 && newest.release <= own.release;
     if may_be_backup {
         return None;
@@ -45,16 +48,19 @@ pub(super) fn lead(own: Version, peers: &[Peer]) -> Option<Lead> {
 }
 
 impl OwnCopy {
-    /// Remembers `lead` if it is greater than the known one.
+    /// Remembers `lead` if it is greater than the known one. The lead that it replaces is kept for a short time too,
+    /// see [`OwnCopy::lead_before`].
     pub(super) fn remember_lead(&mut self, now: Instant, lead: Lead) {
         if Some(lead) > self.known_lead {
+            // If the lead grows several times in quick succession, keep the one from before the first of those changes.
             let earlier = self.lead_before(now).or(self.known_lead).unwrap_or_default();
             self.earlier_lead = Some(EarlierLead { lead: earlier, replaced_at: now });
             self.known_lead = Some(lead);
         }
     }
 
-    /// The lead that this server knew before, if it has heard of a greater one within [`LEARNING_TIME`].
+    /// The lead that this server knew before, if it has heard of a greater one within [`LEARNING_TIME`]. A server may
+    /// hear of a release just before it hears that it was away. This lead lets it still count that release as missed.
     pub(super) fn lead_before(&self, now: Instant) -> Option<Lead> {
         let earlier = self.earlier_lead?;
         if now.since(earlier.replaced_at) < LEARNING_TIME { Some(earlier.lead) } else { None }

@@ -2,8 +2,8 @@
 //! server that merely differs stays in, because a release reaches the servers one after another. *Copy* here means the
 //! site's code and pages on one server, and not a standby's data.
 //!
-//! For example, par1 reboots while the others get release 8, so it is kept out. Had it seen them get release 8 while it
-//! served, it would only differ, and raise an alarm after 15 minutes.
+//! For example, par1 reboots while the others get release 8, so it is kept out. If par1 is serving when the others get
+//! release 8, its copy only *differs*. It then stays in DNS, and raises an alarm if it still differs after 15 minutes.
 //!
 //! Each server judges only itself, from the `version` in the others' tags. `numbering` orders the versions, `lead` says how
 //! far the others are ahead, and `absence` whether this server was away. `state` has the possible results.
@@ -32,15 +32,19 @@ const DIFFERENCE_MAX: Duration = Duration::from_secs(15 * 60);
 /// This server's copy of one app.
 #[derive(Default)]
 pub struct OwnCopy {
+    /// The result of the last review.
     pub state: CopyState,
-    /// The last content that this server could read.
+    /// The hash of the file or page that the app's `version` setting names, as this server last read it, with its
+    /// number.
     pub content: Option<Content>,
-    /// This process has read the content.
+    /// This process has read the content itself, and not just restored it from the state file.
     has_read: bool,
-    /// How far the others were ahead when this server last served.
+    /// The *lead*, which is how far the others were ahead, as this server last saw it while it served. It is `None`
+    /// while the copy is current.
     pub known_lead: Option<Lead>,
     /// The lead before `known_lead`. It is kept because a server may hear of a release before it hears that it was away.
     earlier_lead: Option<EarlierLead>,
+    /// The last time in which this server may have missed a release.
     absence: Option<Absence>,
     /// When a copy that differs becomes overdue. See [`DIFFERENCE_MAX`].
     alarm_at: Option<Instant>,
@@ -48,7 +52,9 @@ pub struct OwnCopy {
 
 /// What this server knows when it judges its copy.
 pub struct CopyFacts<'a> {
+    /// This server's release number from `scripts/deploy`, or 0.
     pub release: u64,
+    /// The other servers of the app.
     pub peers: &'a [Peer],
     /// This server cannot read the app's version.
     pub is_unreadable: bool,
@@ -69,6 +75,7 @@ impl OwnCopy {
         let own = Version { release: facts.release, content };
         self.state = self.next_state(now, own, facts);
 
+        // Remember how far the others are ahead. A server that has missed a release keeps the lead from before that.
         if self.state == CopyState::Current {
             self.known_lead = None;
             self.earlier_lead = None;
@@ -76,6 +83,7 @@ impl OwnCopy {
             self.remember_lead(now, lead(own, facts.peers).unwrap_or_default());
         }
 
+        // The time until the alarm runs only while no release is under way.
         if self.state == CopyState::Differs && !facts.is_turn_taken {
             self.alarm_at.get_or_insert(now + DIFFERENCE_MAX);
         } else {
@@ -83,6 +91,7 @@ impl OwnCopy {
         }
     }
 
+    /// Judges the copy, whose version is `own`.
     fn next_state(&mut self, now: Instant, own: Version, facts: &CopyFacts<'_>) -> CopyState {
         let is_behind = own.is_behind(newest(facts.peers));
         if self.state.has_missed_release() && (is_behind || self.may_still_be_behind(facts)) {
@@ -95,6 +104,8 @@ impl OwnCopy {
             }
         }
 
+        // No release was missed. The copy is current, or else it differs, and becomes an alarm if that lasts too long.
+        // Two contents *conflict* if they differ and nothing shows which is newer.
         let has_conflict = facts.peers.iter().any(|peer| own.conflicts_with(peer.version));
         if !is_behind && !has_conflict && !facts.is_unreadable {
             CopyState::Current
@@ -107,7 +118,8 @@ impl OwnCopy {
         }
     }
 
-    /// A server stays kept out until it has certainly caught up. Unreadable content or missing tags prove nothing.
+    /// Whether it is still uncertain that this server has caught up. If it cannot read its content, the last one that
+    /// it could read counts. If the tags of a member are missing, that member may be ahead.
     fn may_still_be_behind(&self, facts: &CopyFacts<'_>) -> bool {
         let last_known = Version { release: facts.release, content: self.content };
         last_known.is_behind(newest(facts.peers)) || !facts.has_all_tags
@@ -115,8 +127,8 @@ impl OwnCopy {
 
     /// Whether this server was away, and the others have moved further ahead than it knew.
     fn has_missed_change(&self, now: Instant, own: Version, facts: &CopyFacts<'_>) -> bool {
-        // A server that is held out may hear of a release just before it hears that it was away. That release must not
-        // count as known, so the lead from before it is used.
+        // A returning server learns from the runner's tag that it was away (`is_held_out`). It may hear of a release a
+        // moment before that tag arrives. It has still missed that release, so the lead from before that news is used.
         let known =
             if facts.is_held_out { self.lead_before(now).or(self.known_lead) } else { self.known_lead };
         // The state file of version 0.5 has no lead, so `known` may be `None` although the copy differed before.
@@ -125,12 +137,13 @@ impl OwnCopy {
         self.was_away(now, facts) && can_compare && lead(own, facts.peers) > known
     }
 
+    /// Whether the copy has differed, or been unreadable, for [`DIFFERENCE_MAX`].
     fn is_overdue(&self, now: Instant) -> bool {
         matches!(self.state, CopyState::Overdue | CopyState::Unreadable)
             || self.alarm_at.is_some_and(|at| at <= now)
     }
 
-    /// Stops the alarm's timer. The copy cannot be judged until its version has been read.
+    /// Stops the alarm's timer. Call it in place of a review while the copy's version has not been read.
     pub fn pause(&mut self) {
         self.alarm_at = None;
     }
@@ -139,7 +152,8 @@ impl OwnCopy {
         self.alarm_at
     }
 
-    /// The state for tags and reports. `is_in` is true if the site needs this server despite its old copy.
+    /// The state for tags and reports. `is_in` is true if this server stays in DNS despite its old copy, because the
+    /// site needs it.
     pub fn shown(&self, is_in: bool) -> CopyState {
         match self.state {
             state if !state.has_missed_release() => state,

@@ -1,5 +1,5 @@
-//! The results of the copy rule: whether a server has the same release of a site as the others. A server announces its
-//! result in a tag, from which the other nodes read it here.
+//! The results of the copy rule: whether a server's *copy*, its code and pages of a site, is the same release as the
+//! others have. A server announces its result in a tag, from which the other nodes read it here.
 
 use crate::encoding::names::names;
 use crate::membership::Member;
@@ -25,7 +25,8 @@ names! {
 }
 
 impl CopyState {
-    /// The text of this state's alarm, which follows the server's name. `KeptOut` has none, because it raises `app-down`.
+    /// The text of this state's alarm, which follows the server's name. `KeptOut` has none, because the app is then
+    /// reported as down, which has an alarm of its own.
     pub fn alarm(self) -> Option<&'static str> {
         match self {
             Self::Current | Self::Differs | Self::KeptOut => None,
@@ -40,12 +41,12 @@ impl CopyState {
     }
 }
 
-/// Whether `member` reports `app` as down until it has caught up.
+/// Whether `member` has missed a release of `app`, and therefore reports the app as down.
 pub fn is_kept_out(member: &Member, app: &str) -> bool {
     member.tags().get(Name::Copy(app)) == Some(CopyState::KeptOut.as_str())
 }
 
-/// Whether `member` says that any of its copies is not like the others.
+/// Whether `member` runs, and says that any of its copies is not current. Only such a copy has the tag.
 pub fn differs(member: &Member) -> bool {
     member.state.is_running() && member.tags().each(Name::Copy).next().is_some()
 }

@@ -12,6 +12,7 @@ use crate::tags::Name;
 pub struct Version {
     /// The release number from `scripts/deploy --run`, or 0 if the server has had none.
     pub release: u64,
+    /// It is `None` if the server has read no content, for example because the app has no `version` setting.
     pub content: Option<Content>,
 }
 
@@ -30,6 +31,7 @@ pub struct Peer {
 }
 
 impl Version {
+    /// The version of `app` that `member` announces. A member that has left counts as having none.
     pub fn of(member: &Member, app: &str) -> Self {
         if member.state == State::Left {
             return Self::default();
@@ -58,6 +60,7 @@ impl Version {
     }
 }
 
+/// The latest release and the latest content among `peers`.
 pub fn newest(peers: &[Peer]) -> Version {
     peers.iter().map(|peer| peer.version).fold(Version::default(), Version::newest)
 }
@@ -71,6 +74,7 @@ pub fn release_of(member: &Member) -> u64 {
 }
 
 impl Content {
+    /// Reads the form `NUMBER:HASH`, in which the hash is hexadecimal.
     pub(super) fn parse(value: &str) -> Option<Self> {
         let (number, hash) = value.split_once(':')?;
         Some(Self { number: number.parse().ok()?, hash: u32::from_str_radix(hash, 16).ok()? })

@@ -22,8 +22,9 @@ pub use endpoint::{Endpoint, PROBES};
 
 /// How long another node's confirmation counts. A node that has just been cut off must not act on an earlier one.
 const CONFIRMATION_AGE_MAX: Duration = Duration::from_secs(3);
-/// How long the rule still applies after the member has failed. A shutdown stops picored first, and systemd gives the web
-/// server 90 s.
+/// How long the rule still applies after the member has failed. When a machine shuts down, picored stops first, and the
+/// web server may go on answering for the 90 s that systemd gives it. The rule should still notice when those answers
+/// end.
 const AFTER_FAILURE: Duration = Duration::from_secs(120);
 
 /// The rule, with the facts of one pass.
@@ -31,11 +32,15 @@ pub struct Deadtime<'a> {
     pub now: Instant,
     pub me: &'a str,
     pub config: &'a Config,
+    /// Which nodes have a vote.
     pub voters: &'a Voters,
+    /// How many of the voters are alive or suspected.
     pub votes: &'a Votes,
-    /// In a pair: the primary of the first site that has one, if the other server knows it too.
+    /// In a cluster of two, a *pair*: the primary of the first site that has one, provided that both servers know of
+    /// it. It decides which of the two acts first.
     pub primary: Option<&'a str>,
-    /// In a pair: when enough witnesses had answered while the other server did not.
+    /// In a pair: when enough witnesses had answered while the other server did not. From then on, the fault is known
+    /// not to be in this node's own network.
     pub witnessed_at: Option<Instant>,
 }
 
@@ -78,8 +83,10 @@ impl Deadtime<'_> {
 
     /// Whether this node would do anything if it found the instance silent.
     fn would_silence_matter(&self, instance: &Instance) -> bool {
+        // The *partner* is the other server of a pair, if witnesses can confirm its silence.
         if self.is_partner(&instance.node) {
-            // In a pair, even an app that is down counts, because the quorum depends on the silence of all apps.
+            // This node gets the quorum only once all of the partner's apps are silent, so even an app that is down
+            // counts. Only an instance that another node has put into maintenance (`withdrawn_by`) is left out.
             return instance.withdrawn_by.is_none();
         }
         instance.may_be_up() && self.votes.has_unsuspected_majority()
@@ -95,8 +102,8 @@ impl Deadtime<'_> {
 
     /// Whether other voters have pinged the member, and have reported with a *nack* that they got no answer either.
     ///
-    /// With this node they must be a majority, because the smaller side of a new partition has not suspected all of the
-    /// others yet, and still seems to have a quorum.
+    /// Together with this node they must be a majority. Right after a partition, a node on the smaller side does not
+    /// suspect all of the others yet, and so still seems to have a quorum. But it cannot get nacks from a majority.
     fn is_confirmed(&self, watch: &Watch) -> bool {
         let nacks = watch
             .nacks_since(self.now - CONFIRMATION_AGE_MAX)

@@ -14,6 +14,7 @@ const LATER_OF_PAIR: Duration = Duration::from_secs(10);
 impl Deadtime<'_> {
     /// Whether `node` is the only other voter, and the witnesses may confirm its silence.
     pub fn is_partner(&self, node: &str) -> bool {
+        // `pair_deadtime` is the setting that turns the rule on for a pair.
         let has_witness = self.config.pair_deadtime && !self.config.witness.is_empty();
         has_witness && self.votes.voters == 2 && self.voters.has_vote(node)
     }
@@ -25,14 +26,15 @@ impl Deadtime<'_> {
 
     /// Whether this node is the one that acts second.
     fn acts_after(&self, partner: &str) -> bool {
-        // A standby acts first, because only a dead primary costs visitors.
+        // A standby acts first. Visitors go to the primary, so removing a dead primary is urgent, and removing a dead
+        // standby is not.
         if self.primary == Some(self.me) {
             return true;
         }
         if self.primary == Some(partner) {
             return false;
         }
-        // Without a primary, the lower name acts first.
+        // Without a primary, the server whose name sorts first acts first.
         partner < self.me
     }
 }

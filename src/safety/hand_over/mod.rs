@@ -1,8 +1,8 @@
 //! The hand-over rule: whether this server's web server passes its visitors on to another server. For example, par1 fails
 //! one check while fra1 is healthy. par1 gets the [`Mark::Doubt`], and proxies its visitors to fra1 until a check passes.
 //!
-//! The rule needs no quorum. A server that is out refuses the requests that are handed to it, and the sender then serves
-//! the visitor itself.
+//! The rule needs no quorum, because a wrong choice does little harm. A server that has the [`Mark::Out`] refuses the
+//! requests that are handed to it, and the server that sent them then serves the visitor itself.
 //!
 //! `fitness` says which servers can take visitors or writes, and `takers` puts them in order.
 
@@ -30,6 +30,7 @@ names! {
         Broken = "broken",
         /// The hand-over works only to some servers, or only for some requests.
         Partly = "partly",
+        /// The hand-over works fully.
         On = "on",
     }
 }
@@ -45,7 +46,8 @@ names! {
     pub enum Mark {
         /// The server serves its visitors itself.
         In = "in",
-        /// The server is not the site's main one. It answers reads, and passes writes on.
+        /// Another server is the site's *main* one, which should get all visitors. This one is a standby. It answers
+        /// reads, and passes writes on.
         Standby = "standby",
         /// The server passes its own visitors on, but still accepts those of other servers, which may have no better
         /// choice.
@@ -58,12 +60,14 @@ names! {
 /// What a server knows only about itself.
 #[derive(Clone, Copy)]
 pub struct Local {
+    /// What its own checks have found.
     pub checks: Findings,
     /// The server has been in DNS within [`LAST_VISITORS`].
     pub has_visitors: bool,
 }
 
-/// How long a standby passes reads on as well, after it has left DNS. Afterwards it answers them from its own copy.
+/// For how long after it has left DNS a standby may still get visitors. During that time it passes all their requests
+/// to the main server. Afterwards it passes only the writes on, and answers reads from its own data.
 pub const LAST_VISITORS: Duration = Duration::from_secs(24 * 3_600);
 
 /// Decides what the web server of `server` does with its visitors.
@@ -78,10 +82,13 @@ pub fn mark(
     policy: &AppPolicy,
     decision: &Decision,
 ) -> Mark {
+    // The application here should get no visitors. A failing primary still accepts what others pass on, because only it
+    // can take the writes.
     if is_out(server) {
         return if takes_writes(server) { Mark::Doubt } else { Mark::Out };
     }
-    // Another server should get all visitors.
+    // The site publishes one server at a time, and that main server is another one, which can take this server's
+    // visitors.
     if main_server(all, policy, decision).is_some_and(|main| takes_over(main, server)) {
         return if has_visitors || checks.has_just_failed { Mark::Doubt } else { Mark::Standby };
     }
@@ -100,9 +107,11 @@ fn has_healthy_peer(server: &Instance, all: &[Instance]) -> bool {
     others.any(|other| other.verdict() == Verdict::Well && other.is_sound() && other.strain().is_none())
 }
 
-/// Whether one failed check is too little for `server` to pass its visitors on.
+/// Whether `server` keeps its visitors after one failed check. It does on a site whose standby takes writes too, if the
+/// operator has forced it up, or if it is published although it is known to fail some requests.
 fn must_keep_visitors(server: &Instance, policy: &AppPolicy) -> bool {
-    // The visitors must not alternate between a primary and a standby that takes writes too.
+    // If visitors alternated between a primary and a standby that both take writes, their data would be split between
+    // the two.
     let has_writable_standby = policy.has_primary() && !policy.has_read_only_standby();
     has_writable_standby || server.forced || server.is_overloaded()
 }

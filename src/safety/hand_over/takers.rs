@@ -13,7 +13,9 @@ pub fn takers<'a>(
     policy: &AppPolicy,
     decision: &Decision,
 ) -> Vec<&'a str> {
+    // First comes the primary that takes writes, or else the main server.
     let first = all.iter().find(|other| takes_writes(other)).or_else(|| main_server(all, policy, decision));
+    // Then come the servers that should be in DNS, and then the *backups*, which only `publish_max` keeps out of it.
     let desired = decision.desired.iter().flat_map(|set| set.iter());
     let ranked =
         desired.chain(decision.backups.iter().map(|(address, _)| address)).map(|address| &address.node);
@@ -22,6 +24,7 @@ pub fn takers<'a>(
         |other: &&Instance| takes_over(other, server) || (takes_writes(other) && other.node != server.node);
     let mut rest = Vec::from_iter(all.iter().filter(is_taker).map(|other| &*other.node));
 
+    // Move the takers from `rest` to the list in that order. Those that the order does not have come last.
     let mut takers = Vec::new();
     for next in first.map(|first| &first.node).into_iter().chain(ranked) {
         if let Some(position) = rest.iter().position(|node| **node == **next) {
@@ -46,6 +49,8 @@ pub(super) fn main_server<'a>(
     if policy.has_read_only_standby() {
         return serving.find(|server| server.is_only_writer && is_trusted_with_reads(server, decision));
     }
+    // A server that was the only published one when its turn began keeps that `place`, and so stays the main server.
+    // Otherwise the main server is the one that should be in DNS.
     let in_turn = serving.clone().find(|server| server.place.is_some());
     in_turn.or_else(|| serving.find(|server| decision.desires(&server.node)))
 }
@@ -53,7 +58,9 @@ pub(super) fn main_server<'a>(
 /// Whether the standbys should pass reads on to this primary. They can safely answer reads themselves, so they do that at
 /// the first sign of trouble.
 fn is_trusted_with_reads(primary: &Instance, decision: &Decision) -> bool {
+    // An impaired primary, such as a slow one, is trusted only while it should be in DNS.
     let is_impaired = primary.strain().is_some() || primary.verdict().rank() == Rank::Impaired;
+    // A frozen primary refuses writes during a promotion, but its data is still the newest.
     let has_newest_data = matches!(primary.stage, Stage::Ready | Stage::Frozen);
     has_newest_data && !primary.may_have_failed() && (!is_impaired || decision.desires(&primary.node))
 }

@@ -1,8 +1,9 @@
 //! The outside rule: two *observers* probe each server's public endpoint. The server loses its addresses if both fail. That
 //! finds a server whose own checks pass although visitors cannot reach it, for example because of a firewall.
 //!
-//! An observer keeps one [`Observation`] for each of its servers, and announces its `opinion` of each in a tag. Every node
-//! reads these tags as [`Reports`], so all reach the same verdict. This file has the setting, and says who observes whom.
+//! An observer keeps one [`Observation`] for each server that it probes, and announces its opinion of each in a tag
+//! (`opinion.rs`). Every node reads these tags as [`Reports`], so all reach the same verdict. This file has the
+//! setting, and says who observes whom.
 
 mod observation;
 mod opinion;
@@ -24,25 +25,30 @@ const FAILURES: u32 = 3;
 /// An app's `outside` setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outside {
+    /// The time between two probes of a server that answers.
     pub interval: Duration,
     /// Whether the rule removes an unreachable server from DNS. It is false for `"warn"`.
     pub removes: bool,
-    /// Set for `"auto"`: a probe only connects, and the reports count only while at least half of the servers are reached.
+    /// Set for `"auto"`. A probe then only tests that the port is open, and requests no page. And no server is removed
+    /// unless the observers reach at least half of the servers, because the port may be closed on purpose.
     pub is_auto: bool,
 }
 
 impl Outside {
-    /// `"auto"`, which `init` writes.
+    /// The value `"auto"`, which `picored init` writes into a new configuration.
     pub const AUTO: Self = Self { interval: Duration::from_secs(60), removes: true, is_auto: true };
+    /// The value `"warn"`: an unreachable server is reported, but stays in DNS.
     pub const WARN: Self = Self { removes: false, is_auto: false, ..Self::AUTO };
 
+    /// The value for a setting that is a duration.
     pub fn every(interval: Duration) -> Self {
         Self { interval, removes: true, is_auto: false }
     }
 }
 
-/// The instances that `me` observes. A server's observers are the next two in the order of names, wrapping around.
-/// `observers` is sorted.
+/// The instances that are up and that `me` observes. `observers` has the sorted names of all nodes that can observe.
+/// Each server is observed by the two names that follow its own, wrapping around. With ams1, fra1 and par1, fra1 is
+/// observed by par1 and ams1.
 pub fn assigned<'a>(me: &str, observers: &[&str], instances: &'a [Instance]) -> Vec<&'a Instance> {
     let up = instances.iter().filter(|instance| instance.is_up());
     up.filter(|instance| observes(me, observers, &instance.node)).take(OBSERVED_MAX).collect()

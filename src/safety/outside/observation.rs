@@ -1,8 +1,8 @@
 //! What this node has seen of a server that it observes from outside, and the tag in which it tells the others. It
 //! reports a server after three failed probes in a row, and takes that back once the server has answered for `hold_up`.
 //!
-//! The tag also remembers a removal until an observer gets an answer, so that it outlasts a restart of the app or of an
-//! observer.
+//! If a server was removed from DNS as unreachable, the tag says so until an observer gets an answer from it. So the
+//! removal outlasts a restart of the app or of an observer.
 
 use core::fmt::Write as _;
 use core::time::Duration;
@@ -17,14 +17,19 @@ use crate::time::Instant;
 /// What this node knows about one server that it observes.
 #[derive(Default)]
 pub struct Observation {
+    /// The server's name. If a single address is observed, this is a name made from that address.
     pub node: Rc<str>,
+    /// When the observation began.
     pub since: Instant,
-    /// When the first of the current failures ended.
+    /// When the first probe of the current run of failures ended.
     pub failing_since: Option<Instant>,
+    /// The number of failed probes in a row.
     failures: u32,
-    /// When a server that was reported began to answer again.
+    /// When the current run of answers began.
     answers_since: Option<Instant>,
+    /// The last probe that `update` has seen.
     last: Option<LastProbe>,
+    /// What this node tells the others about the server. It is `None` before the first result.
     pub(super) opinion: Option<Opinion>,
 }
 
@@ -33,8 +38,8 @@ impl Observation {
         Self { node, since: now, ..Self::default() }
     }
 
-    /// Counts the probe, unless it is the same as in the last call. A failure counts only if this node `is_healthy`.
-    /// `other_answers` is true if another server answers.
+    /// Counts the probe, unless it is the same as in the last call. A failure counts only if `is_healthy` says that
+    /// this node has no fault of its own. `other_answers` is true if another server of the app answers this node.
     pub fn update(&mut self, probe: LastProbe, is_healthy: bool, other_answers: bool, hold_up: Duration) {
         if self.last == Some(probe) {
             return;
@@ -48,7 +53,8 @@ impl Observation {
         }
     }
 
-    /// Records an answer. A server that was reported must first answer for `hold_up`.
+    /// Records an answer. If this node has reported the server as unreachable, it takes that back only after the server
+    /// has answered for `hold_up`.
     fn count_answer(&mut self, probe: LastProbe, hold_up: Duration) {
         self.failures = 0;
         self.failing_since = None;
@@ -86,15 +92,21 @@ impl Observation {
     pub fn interval(&self, outside: &Outside, hold_up: Duration) -> Duration {
         let short = outside.interval / FAILURES;
         match (self.answers_since, self.opinion) {
+            // The server has not answered yet, or its last probe has failed.
             (None, _) => short,
             (Some(_), Some(Opinion::Answers)) => outside.interval,
+            // It answers again, but is still reported until `hold_up` has passed.
             (Some(_), _) => short.min(hold_up),
         }
     }
 }
 
-/// The value of the tag, such as `1a2b3c4d+,5e6f7a8b!`. `removed` lists the servers that the rule has removed. Single
-/// `addresses` get the room that the servers leave, and only if they do not answer.
+/// The value of the tag, such as `1a2b3c4d+,5e6f7a8b!`. Each entry is the hash of a name and a character for the
+/// opinion.
+///
+/// `removed` lists the servers that the outside rule has taken out of DNS. `addresses` are the observations of single
+/// addresses of servers that have several. They are listed only if they do not answer, and only in the room that
+/// `servers` leave.
 pub fn tag(servers: &[Observation], addresses: &[Observation], removed: &[Rc<str>]) -> String {
     let with = |opinion| addresses.iter().filter(move |address| address.opinion == Some(opinion));
     let mut tag = String::new();

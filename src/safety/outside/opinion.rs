@@ -1,8 +1,8 @@
 //! How an observer's opinion of a server is written in the tag `o.APP`: the hash of the server's name, and one character.
 //! For example, `1a2b3c4d+` says that the server answers.
 //!
-//! One answering address counts for the whole server. If it has several, each is also observed by itself, under the name
-//! [`subject`]. That only leads to a warning.
+//! A server counts as answering if any of its addresses answers. If it has several addresses, each is also observed by
+//! itself, under the name that [`subject`] gives it. An address that fails by itself causes a warning, and no removal.
 
 use core::net::IpAddr;
 use std::rc::Rc;
@@ -13,13 +13,14 @@ use crate::encoding::names::names;
 names! {
     /// An observer's opinion of one server. In the tag it follows the hash of the server's name.
     pub(super) enum Opinion {
+        /// The server answers the observer's probes.
         Answers = "+",
         /// The server has not answered yet, but fewer than three probes were made.
         FirstFailed = "?",
         /// Three probes in a row failed.
         Fails = "-",
-        /// Three probes in a row failed, while another server answers. That rules out a filter at the observer, and
-        /// a wrong `verify`.
+        /// Three probes in a row failed, while another server answers. So the cause is neither a firewall at the
+        /// observer nor a mistake in the app's `verify` setting, which would affect all servers.
         FailsWhileOthersAnswer = "!",
         /// The rule has removed the server, and no observer has got an answer since.
         Removed = "x",
@@ -34,6 +35,7 @@ impl Opinion {
 
 /// One entry of an observer's tag.
 pub(super) struct ObserverReport<'a> {
+    /// The hash of the observed server's name; see [`id`].
     pub(super) id: u32,
     pub(super) opinion: Opinion,
     pub(super) observer: &'a str,
@@ -42,6 +44,7 @@ pub(super) struct ObserverReport<'a> {
 impl<'a> ObserverReport<'a> {
     /// Returns `None` for an entry that this version does not know.
     pub(super) fn parse(observer: &'a str, entry: &str) -> Option<Self> {
+        // The hash has eight hexadecimal digits.
         let (id, opinion) = entry.split_at_checked(8)?;
         Some(Self { id: u32::from_str_radix(id, 16).ok()?, opinion: Opinion::parse(opinion)?, observer })
     }
@@ -49,6 +52,7 @@ impl<'a> ObserverReport<'a> {
 
 /// Whether an observer's `tag` says that `node` answers.
 pub fn has_answered(tag: &str, node: &str) -> bool {
+    // The observer's name does not matter here, so it is left empty.
     let mut reports = tag.split(',').filter_map(|entry| ObserverReport::parse("", entry));
     reports.any(|report| report.id == id(node) && report.opinion == Opinion::Answers)
 }

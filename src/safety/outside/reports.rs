@@ -1,8 +1,8 @@
 //! Adds up the observers' opinions of one app's servers. A server is removed if both its observers fail to reach it, and
 //! one of them reaches another server. One answer outweighs any number of failures.
 //!
-//! With `"auto"`, a port that is closed on most servers counts as closed on purpose, for example by a firewall that admits
-//! only a CDN.
+//! If the app's `outside` setting is `"auto"`, a port that is closed on most servers counts as closed on purpose, for
+//! example by a firewall that admits only a CDN. All servers then count as reachable.
 
 use core::net::IpAddr;
 
@@ -23,7 +23,9 @@ pub struct Reports<'a> {
 /// What the reports about one server add up to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
+    /// An observer reaches the server, or the port is closed on purpose.
     Reachable,
+    /// No observer reaches the server, but fewer than two have reported a failure.
     Undecided,
     /// The server's observers cannot reach it, but they reach no other server either.
     Warn,
@@ -32,9 +34,11 @@ pub enum Verdict {
 }
 
 impl<'a> Reports<'a> {
+    /// Collects the opinions about the servers of `app` from the tags of the running `members`.
     pub fn read(app: &str, outside: Option<Outside>, members: impl Iterator<Item = &'a Member>) -> Self {
         let mut reports = Vec::new();
         let mut servers = Vec::new();
+        // A member that is not `heard` runs only according to the state file, so its tags may be old.
         for member in members.filter(|member| member.state.is_running() && member.heard) {
             let entries =
                 member.tags().get(Name::Observer(app)).unwrap_or_default().split(',').take(OBSERVED_MAX);
@@ -51,8 +55,12 @@ impl<'a> Reports<'a> {
         reports
     }
 
-    /// Whether more servers are closed than reached. At least one of the closed servers must not be removed yet. Otherwise
-    /// earlier removals could decide this alone, while the other servers are down for a while.
+    /// Whether more servers are *closed* than reached. A server is closed if it has observers, and none of them reaches
+    /// it.
+    ///
+    /// At least one closed server must not have been removed yet. Suppose that one server was removed as unreachable,
+    /// and the others are later down for a while, so that nobody observes them. The removed one must not make the port
+    /// count as closed on purpose, because that would bring it back.
     fn are_most_closed(&self, servers: &[&str]) -> bool {
         let mut reached = 0;
         let mut closed = 0;
@@ -99,7 +107,7 @@ impl<'a> Reports<'a> {
         }
     }
 
-    /// The first observer that does not reach the server.
+    /// The name of the first observer that does not reach the server.
     pub fn complaint(&self, node: &str) -> Option<&'a str> {
         self.about(node).find(|report| report.opinion != Opinion::Answers).map(|report| report.observer)
     }
@@ -108,16 +116,19 @@ impl<'a> Reports<'a> {
     pub fn unreached_address(&self, instance: &Instance) -> Option<IpAddr> {
         instance.addrs.iter().copied().find(|addr| {
             let subject = subject(*addr);
-            // An address that answers gets no opinion. So none reaches it if it has as many opinions as the server has.
+            // Observers list a single address only if they do not reach it. So if it is listed by as many observers as
+            // the server is, none of them reaches it.
             self.about(&subject).any(|report| report.opinion.is_failure())
                 && self.about(&subject).count() >= self.about(&instance.node).count()
         })
     }
 
+    /// Whether any observer has this opinion of `node`.
     fn has(&self, node: &str, opinion: Opinion) -> bool {
         self.about(node).any(|report| report.opinion == opinion)
     }
 
+    /// All opinions about `node`. The tags name a server by the hash `id`.
     fn about(&self, node: &str) -> impl Iterator<Item = &ObserverReport<'a>> {
         let id = id(node);
         let first = self.all.partition_point(|report| report.id < id);

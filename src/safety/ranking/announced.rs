@@ -17,13 +17,15 @@ impl Instance {
         Self::all_with(app, members, &|_| None)
     }
 
-    /// Like [`Instance::all`], but `untagged` may supply one for a member without the tag.
+    /// Like [`Instance::all`], but `untagged` may supply an instance for a member without the tag.
     pub(super) fn all_with<'a>(
         app: &str,
         members: impl Iterator<Item = &'a Member>,
         untagged: &dyn Fn(&Member) -> Option<Self>,
     ) -> Vec<Self> {
         let mut found = Vec::with_capacity(members.size_hint().0);
+        // A running member can put another node into maintenance with a tag, which is called *withdrawing* it. This
+        // list has the pairs of the withdrawn node and the member that withdraws it.
         let mut withdrawn = Vec::new();
         for member in members {
             if let Some(instance) = Self::announced(app, member).or_else(|| untagged(member)) {
@@ -45,7 +47,8 @@ impl Instance {
         found.into_iter().map(with_maintenance).collect()
     }
 
-    /// `member`'s instance of `app`, if its tags show one or have not arrived.
+    /// The instance of `app` on `member`, if the member has the app's tag. A member whose tags have arrived only in
+    /// part may have that tag too, so it gets an instance with an unknown state.
     pub fn announced(app: &str, member: &Member) -> Option<Self> {
         let tags = member.tags();
         let word = match tags.get(Name::App(app)) {
@@ -53,22 +56,28 @@ impl Instance {
             None if member.knowledge() == Knowledge::Partial => AppState::Unknown.as_str(),
             None => return None,
         };
-        // A state from a later version counts as unknown, so it neither adds nor removes an address.
+        // A state from a later version counts as unknown, so it neither adds nor removes an address. A final `!` says
+        // that the operator has forced the state.
         let (state, forced) = view::parse_state(word).unwrap_or((AppState::Unknown, word.ends_with('!')));
-        // Case `stale-tags`: a running member that is known only from the state file has no result yet.
+        // Case `stale-tags`: a running member that is known only from the state file counts as having no check result
+        // yet.
         let is_stale = member.state.is_running() && !member.heard;
 
         let addrs = view::app_addresses(member, app);
+        // The *position* says which data a primary or standby has, and its `stage` what it may do now.
         let position = Position::read(member, app);
-        // Version 0.8 announces no position, only the tag `w.w.APP`.
+        // Version 0.8 announces no position. It has only the tag `w.w.APP`, for a standby that has not proved that it
+        // refuses writes.
         let is_unproven = position == Position::default() && tags.has(Name::Writable(app));
 
         Some(Self {
             stage: if is_unproven { Stage::Unproven } else { position.stage },
             copied_at: position.copied_at.try_into().unwrap_or(u32::MAX),
             forced,
+            // This tag says until when the member has the turn.
             has_turn: tags.has(Name::Until),
             place: KeptPlace::read(member, app),
+            // The word `untried` says that the node lacks the resources to start a check.
             untried: if word == view::UNTRIED && member.heard { Some(Untried::NoResources) } else { None },
             last_failure: tags.get(Name::LastFailure(app)).and_then(|number| number.parse().ok()),
             old_address: old_address(member, &addrs).map(Box::new),
@@ -82,7 +91,7 @@ impl Instance {
         Self { untried: Some(Untried::Dropped), ..Self::plain(member, AppState::Unknown, addrs) }
     }
 
-    /// An instance with this state and these addresses, and with neither further tags nor evidence.
+    /// An instance with this state and these addresses, and in which all other fields have their defaults.
     pub(crate) fn plain(member: &Member, app: AppState, addrs: Vec<IpAddr>) -> Self {
         Self {
             node: member.name.clone(),
@@ -112,8 +121,10 @@ impl Instance {
     }
 }
 
-/// The gossip address of a failed server with several addresses, if the server now sends from a new one. It may have lost
-/// the old address. That one is probed by itself, because an answer at the others says nothing about it.
+/// The address that a failed server seems to have lost: its gossip address, if it now sends from a new one.
+///
+/// This matters only if the gossip address is one of several at which the app is published. It is then probed by
+/// itself, because an answer at the other addresses says nothing about it.
 fn old_address(member: &Member, addrs: &[IpAddr]) -> Option<IpAddr> {
     let gossip = member.addr.ip().to_canonical();
     let has_moved = member.state == State::Dead

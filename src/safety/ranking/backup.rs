@@ -1,7 +1,10 @@
 //! The last part of the choice: of the servers that could be published, only the first `publish_max` are.
 //!
-//! Those servers have a *place*, and the others are *backups*. An *incumbent* is a server that is published now. An address
-//! is *usable* if its server has earned it, and *broken* if it is in the set only because too few servers are up.
+//! Those servers have a *place*, and the others are *backups*. An *incumbent* is a server that is published now. An
+//! address is *usable* if the rules would publish it for its server's own sake. It is *broken* if it is in the set only
+//! because fewer than `min_up` servers are up.
+//!
+//! A comment that begins with "Case" names a special case, which `scripts/dev/mutants` tests.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -17,9 +20,12 @@ use crate::safety::{Decision, Reason};
 /// An app's `publish_max`, `prefer`, `standby`, `copy` and `copy_retention`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Backup {
+    /// The most servers that are published at a time.
     pub publish_max: usize,
+    /// The names of the servers that the operator wants published, the most wanted first.
     pub prefer: Vec<Box<str>>,
     pub standby: Standby,
+    /// The data that a standby copies from the primary.
     pub copy: Vec<Box<str>>,
     /// How long a standby keeps what its copies have replaced.
     pub copy_retention: Duration,
@@ -50,18 +56,19 @@ names! {
 /// A server's claim to a place. The fields are compared in this order, and the smallest claim wins.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Precedence {
-    /// Only the min_up rule keeps the server in the set.
+    /// The address is broken.
     is_broken: bool,
     /// Case `backup-broken`: the server is broken and not published. Switching to it from another broken one gains nothing.
     is_useless_switch: bool,
     /// The server serves, but has the rank [`Rank::Impaired`].
     is_impaired: bool,
-    /// Case `promoted`: false only for the primary of read-only standbys. So a promoted server comes first, even if
-    /// `prefer` in this node's file still names the old one.
+    /// Case `promoted`: the server is not the primary of a site with read-only standbys. On other sites, this is true
+    /// for all. So a promoted server comes first, even if `prefer` in this node's file still names the old one.
     is_read_only: bool,
     /// The index in `prefer`. A server that is not listed comes last.
     place_in_prefer: usize,
-    /// Case `turn-returns`: the only published server gets its place back after its turn.
+    /// Case `turn-returns`: false for a server that was the only published one when its turn began. It thus gets its
+    /// place back after the turn.
     has_no_kept_place: bool,
     /// The server is not published now.
     is_newcomer: bool,
@@ -100,11 +107,13 @@ impl Backup {
         decision: &mut Decision,
     ) {
         let Some(desired) = &decision.desired else { return };
+        // Work out the claim of each address.
         let last_failure = steadiness::order(instances);
         let precedence = |address: &Address| {
             let is_incumbent =
                 incumbents.iter().any(|old| old.node == address.node || old.addr == address.addr);
             let is_usable = contains(usable, address.addr);
+            // `instances` is sorted by node.
             let server = instances.binary_search_by(|server| server.node.cmp(&address.node)).ok();
             let server = server.map(|index| &instances[index]);
             let is_impaired =
@@ -126,7 +135,7 @@ impl Backup {
             }
         };
 
-        // Fallback addresses belong to no server.
+        // Sort the claims. The fallback addresses of the setting `all_down` belong to no server, so they need no place.
         let mut ranked: Vec<_> = desired.iter().filter(|it| !it.node.is_empty()).map(precedence).collect();
         ranked.sort_unstable();
         // A server has one claim for each address, and its best one gives its place. `first` lists the servers in that order.
@@ -139,6 +148,7 @@ impl Backup {
             }
         }
 
+        // Only the first `publish_max` servers stay in the desired set.
         first.truncate(self.publish_max);
         let stays = |it: &Address| it.node.is_empty() || first.contains(&it.node);
         let (kept, backups): (Vec<_>, Vec<_>) = desired.iter().cloned().partition(stays);
@@ -146,7 +156,8 @@ impl Backup {
         decision.held.retain(|(held, _)| !contains(&backups, held.addr));
 
         let first: Rc<[Rc<str>]> = first.into();
-        // The reason says whether a backup has failed more recently than every chosen server that `prefer` does not name.
+        // Explain each backup. It is *less steady* if it has failed more recently than all chosen servers. The servers
+        // in `prefer` are left out of that comparison, because they were not chosen for their steadiness.
         let unlisted = first.iter().filter(|node| self.prefer.iter().all(|name| **name != ***node));
         let latest = unlisted.map(|node| last_failure(node)).max();
         let explained = |address: Address| {

@@ -1,6 +1,6 @@
-//! Chooses what to publish while no server is up and `all_down` has its default: all servers that fail in the least bad
-//! way. For example, two servers give errors because their database is down, and a third is dead. The two are published,
-//! and the third is removed.
+//! Chooses what to publish while no server is up and the setting `all_down` has its default. The answer is all servers
+//! that fail in the least bad way. For example, two servers give errors because their database is down, and a third is
+//! dead. The two are published, and the third is removed.
 //!
 //! The ways to fail are, best first: `Mismatch` (a page without the check's text), `Failing` (errors), and `Down` (no
 //! reply). A server *hangs* if it is `Down` although its port is open. Ranks compare from best to worst, so `>` means
@@ -20,15 +20,18 @@ impl Chooser<'_> {
         let published = self.published?;
         let verdict = self.best_verdict(published)?;
 
+        // The candidates have the best verdict, and have announced themselves that they are down.
         let is_best = |server: &&Instance| server.verdict() == verdict && server.app == AppState::Down;
         let mut best = Vec::from_iter(self.instances.iter().filter(is_best));
         let candidates = best.len();
-        // Case `outage-old-copy`: an old copy is not added beside a current one.
+        // Case `outage-old-copy`: a server that lacks the newest release (`is_behind`) is not added if a candidate has
+        // that release. It stays if it is already published.
         if best.iter().any(|server| !server.is_behind) {
             best.retain(|server| !server.is_behind || server.is_in(published));
         }
-        // Case `hang-yields`: a server that hangs may stay only if all of the best rank get published. That is not certain
-        // if an old copy was just left out, or if `publish_max` limits the set.
+        // Case `hang-yields`: a worse server that hangs must not be published in place of a better one. So it may stay
+        // only if all candidates get published. They may not if one was just left out, or if the app has `publish_max`
+        // (`policy.backup`).
         let has_all_best = best.len() == candidates && self.policy.backup.is_none();
 
         // A worse server is removed if it has no reason to stay, and the best ones are enough without it.
@@ -46,7 +49,8 @@ impl Chooser<'_> {
         if set == published { None } else { Some(set) }
     }
 
-    /// The verdict whose servers are added. There is none while a server may still serve, or is about to.
+    /// The verdict of the servers that should be added. Returns `None` if some server has a better rank than
+    /// `Mismatch`, because it may still serve, or be about to.
     fn best_verdict(&self, published: &[Address]) -> Option<Verdict> {
         let in_dns = Vec::from_iter(self.instances.iter().filter(|server| server.is_in(published)));
         // Case `excluded-serves`: nothing changes while a published server in maintenance may still serve.
@@ -69,7 +73,8 @@ impl Chooser<'_> {
     /// Whether a server of a worse rank stays published beside those of the best rank. `has_all_best` is true if none of
     /// the best is left out.
     fn stays_beside_best(&self, worse: &Instance, has_all_best: bool) -> bool {
-        // Case `excluded-stays`: a server in maintenance stays, because it may be the first that is repaired.
+        // Case `excluded-stays`: a server that the operator has taken out stays, because it may be the first that is
+        // repaired.
         if worse.verdict().rank() == Rank::Excluded {
             return true;
         }
@@ -77,7 +82,8 @@ impl Chooser<'_> {
         if !self.has_majority && !worse.member.is_running() {
             return true;
         }
-        // Case `hang-stays`: a server that hangs stays, because it may wait for the same database.
+        // Case `hang-stays`: a server that hangs stays, because it may only be waiting for the same broken database as
+        // the others. A server without a working picored stays while it answers this node's probes.
         worse.is_kept_by_probe() || (worse.may_only_hang() && has_all_best)
     }
 }

@@ -18,15 +18,18 @@ use crate::time::Instant;
 pub struct Chooser<'a> {
     pub now: Instant,
     pub instances: &'a [Instance],
-    /// The addresses that may be published now; `None` if unknown.
+    /// The addresses that are, or may be, in DNS at present. It is `None` if that is unknown.
     pub published: Option<&'a [Address]>,
-    /// What the whole cluster knows as published. The backup rule leaves these servers in place if it can.
+    /// The addresses that the app's first shared job has published, or may have. All nodes know this set, so with
+    /// `publish_max` they agree to keep these servers if they can.
     pub incumbents: &'a [Address],
     pub policy: &'a AppPolicy,
+    /// How long a failed member's addresses stay in DNS.
     pub node_down_after: Duration,
     /// This node sees a majority. Without one, a server that seems dead may only be on the other side of a split.
     pub has_majority: bool,
-    /// The servers without a running picored that are published again if they answer a probe.
+    /// The servers whose picored has failed, and which the site needs back. Each is published again if its app answers
+    /// a probe.
     pub recalled: &'a [Rc<str>],
     /// The site has just been down.
     pub follows_outage: bool,
@@ -39,11 +42,13 @@ pub fn decide(chooser: &Chooser<'_>) -> Decision {
     let needed = chooser.policy.min_up.of(chooser.instances);
 
     if good >= needed {
+        // Enough servers are good. A few failed ones may still stay beside them.
         let kept = chooser.kept_beside(&set);
         let addresses = Vec::from_iter(kept.iter().map(|(address, _)| address.clone()));
         decision.desired = Some(union(&set, &addresses).into());
         decision.held.extend(kept);
     } else {
+        // Too few are good, so `all_down` decides. Addresses that their servers have lost are never written.
         let (desired, guard) = chooser.below_min_up(&set, &decision.held, good, needed);
         decision.desired = desired.and_then(|desired| chooser.without_lost(desired, &set)).map(Into::into);
         decision.guard = Some(guard);
@@ -53,12 +58,15 @@ pub fn decide(chooser: &Chooser<'_>) -> Decision {
         backup.limit(chooser.instances, &set, chooser.incumbents, &mut decision);
     }
     let mut reasons = decision.held.iter().map(|(_, reason)| reason);
-    // Without another guard, the first hold that handlers are told about becomes the guard.
+    // If no rule has set a guard, the reason for a held address becomes it. Only a reason that has a value for
+    // `PICORED_GUARD` qualifies.
     decision.guard = decision.guard.or_else(|| reasons.find(|reason| !reason.guard().is_empty()).cloned());
     decision
 }
 
-/// `withdraw_self`: the published set without the addresses of `me`, if it has any and enough good ones remain.
+/// The set that a node without quorum publishes under `on_no_quorum: withdraw_self`: the published set without the
+/// addresses of `me`. Returns `None` if `me` is not in that set, if too few good servers would remain, or if that would
+/// remove the last working IPv4 address.
 pub fn withdrawal(chooser: &Chooser<'_>, me: &str) -> Option<Addresses> {
     let own = chooser.instances.iter().find(|instance| *instance.node == *me);
     let is_own =
@@ -73,11 +81,13 @@ pub fn withdrawal(chooser: &Chooser<'_>, me: &str) -> Option<Addresses> {
 }
 
 impl Chooser<'_> {
-    /// Whether the instance counts for `min_up`: it is alive and up, or has no checks but still answers.
+    /// Whether the instance counts for `min_up`: it is good, or its picored supplies no check results while the app
+    /// answers this node's probes.
     pub(super) fn counts_as_up(&self, instance: &Instance) -> bool {
         instance.is_good() || instance.serves_unchecked()
     }
 
+    /// How many of the servers in `set` count as up.
     fn count_good(&self, set: &[Address]) -> usize {
         self.instances.iter().filter(|instance| self.counts_as_up(instance) && instance.is_in(set)).count()
     }
@@ -89,6 +99,8 @@ impl Chooser<'_> {
             kept.push((address.clone(), Reason::LastIpv4 { node: address.node }));
         }
 
+        // In an outage that all servers may share, a failed one stays if it passes again, or if the others are not
+        // fully well.
         for server in self.instances.iter().filter(|server| self.stays_in_outage(server)) {
             let node = server.node.clone();
             let reason = if server.is_recovering() {
@@ -106,13 +118,16 @@ impl Chooser<'_> {
     /// Case `last-ipv4`: the published IPv4 addresses stay while the good servers have only IPv6. Resolvers keep an
     /// answer without A records for the zone's negative TTL, often an hour.
     fn last_ipv4(&self, set: &[Address]) -> Vec<Address> {
+        // The rule applies only if the settings allow failed servers to stay, and do not limit the set by
+        // `publish_max`.
         let keeps = matches!(self.policy.all_down, AllDown::Best | AllDown::Keep | AllDown::All)
             && self.policy.backup.is_none()
             && self.policy.min_up != MinUp::Count(0);
         if !keeps || self.has_good_ipv4(set) {
             return Vec::new();
         }
-        // A server that has the turn counts too, because one that is down gets its turn even if it is the last with IPv4.
+        // Servers in maintenance do not stay, except for one that has the turn. A server that is down is given its turn
+        // even if it has the last IPv4 address, and that address must not be removed for it.
         let candidates = self.addresses_of(&|server| server.is_in_service() || server.has_turn);
         let mut kept = addresses::difference(&candidates, set);
         kept.retain(|address| {

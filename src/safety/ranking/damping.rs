@@ -15,7 +15,8 @@ const STAY: u32 = 3;
 /// default.
 const STAY_AFTER_RELAPSE: u32 = 48;
 
-/// Whether an impaired server is *in*, and so wants to be published, and for how long it remains so.
+/// Whether an *impaired* server (slow, flaky or outdated) is *in*, and for how long it remains so. A server that is in
+/// announces `up`, and so asks to be published.
 #[derive(Default)]
 pub struct Damping {
     is_in: bool,
@@ -32,20 +33,22 @@ pub struct Damping {
 /// What the site wants from an impaired server.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Demand {
+    /// The site needs the server, so it enters at once.
     Needed,
     /// The server stays in if it is in, and out if it is out.
     Indifferent,
     /// The server is not needed, and leaves when its stay is over.
     Spare,
-    /// The server passes its checks and gets visitors in an overload, so its stay ends early. The visitors will show
-    /// whether it is well.
+    /// The server passes its checks and gets visitors while the site is overloaded. It stops being kept in at once, so
+    /// that its checks alone decide. The visitors will show whether it is really well.
     Trial,
-    /// The server is well again, or of no help at all. Its checks alone decide.
+    /// The server is well again, or is too broken to help. It is no longer kept in, and its checks alone decide.
     Void,
 }
 
 impl Damping {
-    /// The damping of a server that was in when picored stopped. It stays in until the new process has seen the site.
+    /// The damping of a server that was in when picored stopped. It stays in at least `until` then, so that the new
+    /// process has time to learn how the site is.
     pub fn resumed(until: Instant) -> Self {
         Self { is_in: true, stays_until: Some(until), ..Self::default() }
     }
@@ -58,7 +61,9 @@ impl Damping {
         self.stays_until
     }
 
-    /// Follows the site's demand. `is_load` says that there are signs of load. Only a need with load is followed by a stay.
+    /// Follows the site's demand. `is_load` is true if some server is under strain. The server gets a stay only if that
+    /// was so when it was last needed. If it was needed for another reason, such as a dead server, it leaves as soon as
+    /// it is spare.
     pub(super) fn update(&mut self, now: Instant, demand: Demand, is_load: bool, calm_time: Duration) {
         match demand {
             Demand::Needed => self.enter(now, is_load),
@@ -80,6 +85,7 @@ impl Damping {
         }
     }
 
+    /// Makes the server in, and notes whether this is a relapse.
     fn enter(&mut self, now: Instant, is_load: bool) {
         if !self.is_in {
             self.has_relapsed = self.relapse_until > Some(now);
@@ -88,7 +94,7 @@ impl Damping {
         self.carries_load = is_load;
     }
 
-    /// Case `rank-damping`: a server that load has brought in stays for 15 minutes after the need has ended.
+    /// Case `rank-damping`: starts the stay when the need ends, if the server was needed because of load.
     fn begin_stay(&mut self, now: Instant, calm_time: Duration) {
         if self.carries_load {
             // Case `relapse`: it stays for 4 hours if it was needed again within a calm time after it had left.

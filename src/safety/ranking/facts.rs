@@ -1,5 +1,5 @@
-//! Step 1 of the ranking: builds each server from its tags and from this node's *evidence*, which is what pings, probes and
-//! observers have found. Nothing changes a server afterwards.
+//! Step 1 of the ranking: builds each server from its tags and from this node's *evidence*, which is what pings, probes
+//! and observers have found. The later steps only read the result.
 
 use core::net::IpAddr;
 
@@ -16,7 +16,7 @@ use crate::view;
 /// What this node's pings and probes have found about one server.
 #[derive(Clone, Copy)]
 pub struct Probed {
-    /// The result of the verify rule's probe.
+    /// Whether the app has answered the verify rule's request at the server's public address.
     pub result: Probe,
     /// The server's port has accepted the connection, but the HTTPS request got no reply.
     pub is_only_open: bool,
@@ -24,7 +24,7 @@ pub struct Probed {
     pub shares_error: bool,
     /// The server's page has lacked the check's text.
     pub lacks_text: bool,
-    /// An earlier probe was answered, within the time for which a check's success counts.
+    /// An earlier probe was answered, within the time for which a check's success counts (60 s by default).
     pub has_recent_success: bool,
     /// The deadtime rule has found the server silent.
     pub is_silent: bool,
@@ -36,14 +36,17 @@ impl Ranking<'_> {
     /// The app's servers, sorted by name.
     pub(super) fn servers(&self, memory: &mut Memory) -> Vec<Instance> {
         let mut announced = self.announced_servers(memory);
+        // The primary, if the app has read-only standbys.
         let primary = self.only_writer();
         for server in &mut announced {
             server.is_only_writer = primary == Some(&*server.node);
-            // A new primary that has met no other server publishes itself. Only the other nodes wait, by the next case.
+            // A `New` primary has no saved state and has met no other server yet. It takes itself for ready, and so
+            // publishes itself. The other nodes still see it as `New`, and the next case applies to them.
             if server.stage == Stage::New && *server.node == *self.me {
                 server.stage = Stage::Ready;
             }
-            // Case `unheard-primary`: until a primary knows that its data is the newest, it is neither added nor removed.
+            // Case `unheard-primary`: a primary that has not heard from its standbys does not know whether its data is
+            // the newest. Its state counts as unknown, so that it is neither added nor removed.
             if matches!(server.stage, Stage::New | Stage::Unheard) && server.app == AppState::Up {
                 server.app = AppState::Unknown;
             }
@@ -54,8 +57,11 @@ impl Ranking<'_> {
         announced.into_iter().map(|server| self.with_evidence(server, newest, memory)).collect()
     }
 
+    /// Adds this node's evidence to what a server has announced. `newest` is the newest version of the site on any
+    /// server.
     fn with_evidence(&self, mut announced: Instance, newest: Version, memory: &Memory) -> Instance {
         if self.needs_probe_for_tags(&announced) {
+            // Its tags are too long for gossip and do not arrive, so only a probe can tell whether it serves.
             announced.untried = Some(Untried::TagsMissing);
         }
         let probed = (self.probed)(&announced);
@@ -63,6 +69,7 @@ impl Ranking<'_> {
         let addrs = self.addresses_of(&announced, tagged, probed);
         let is_published = match &self.published {
             Some(set) => addrs.iter().any(|&addr| contains(set, addr)),
+            // The published set is unknown, so assume that it has every server that says `up`.
             None => announced.app == AppState::Up,
         };
 
@@ -73,7 +80,8 @@ impl Ranking<'_> {
             is_behind: newest != Version::default() && self.version_of(&announced).is_behind(newest),
             fault: self.fault_of(&announced, probed),
             probe: self.probe_of(&announced, probed, memory),
-            // An error that all share keeps a server in DNS, but is no reason to bring one back.
+            // `is_only_open` marks an answer that keeps a server in DNS, but does not bring it back. For a server that
+            // is out of DNS, a 5xx status that the healthy servers give too is such an answer.
             is_only_open: probed.is_only_open || (probed.shares_error && !is_published),
             report: SelfReport {
                 lacks_text: announced.report.lacks_text || probed.lacks_text,
@@ -85,17 +93,20 @@ impl Ranking<'_> {
         }
     }
 
+    /// The server's addresses. These are the `tagged` ones, or the published ones while its tags have not all arrived.
     fn addresses_of(&self, server: &Instance, tagged: Vec<IpAddr>, probed: Probed) -> Vec<IpAddr> {
         let mut addrs = self.assumed_addresses(server).unwrap_or(tagged);
-        // Case `old-address`: an answer at a server's other addresses does not keep one that it has left.
+        // Case `old-address`: an address that the server has left is dropped, even if the server answers at its other
+        // addresses.
         if probed.has_moved {
             addrs.retain(|addr| Some(addr) != server.old_address.as_deref());
         }
         addrs
     }
 
-    /// Case `backup-own-hold`: a node does not see its own absences. With `publish_max`, its start counts as its return. So
-    /// a primary that is the runner after its own reboot waits for `hold_up` like any other.
+    /// Case `backup-own-hold`: when the server was last away. A node cannot see its own absences, so with `publish_max`
+    /// it takes its own start for a return. Otherwise a primary that is the runner after its own reboot would publish
+    /// itself without waiting for `hold_up`.
     fn absences_of(&self, server: &Instance) -> Absences {
         let mut absences = server.absences;
         if self.policy.backup.is_some() && *server.node == *self.me {
@@ -104,6 +115,7 @@ impl Ranking<'_> {
         absences
     }
 
+    /// What the deadtime rule (silent) or the outside rule (unreachable) has found wrong with the server.
     fn fault_of(&self, server: &Instance, probed: Probed) -> Option<Fault> {
         if server.may_be_up() && probed.is_silent {
             return Some(Fault::Silent);
@@ -113,6 +125,8 @@ impl Ranking<'_> {
         if is_unreachable { Some(Fault::Unreachable) } else { None }
     }
 
+    /// The probe result that counts for the server. It matters only while the server's own picored supplies no check
+    /// results.
     fn probe_of(&self, server: &Instance, probed: Probed, memory: &Memory) -> Probe {
         // Case `busy-unchecked`: in an overload, a server without its picored also stays for 60 s after a success.
         if memory.is_overloaded && probed.has_recent_success {
@@ -122,7 +136,8 @@ impl Ranking<'_> {
         if self.policy.verify.is_some() {
             return probed.result;
         }
-        // Case `dropped-unprobed`: without `verify`, a running server that has dropped the app counts as answering.
+        // Case `dropped-unprobed`: without `verify`, nothing is probed. A running server whose configuration no longer
+        // has the app then counts as answering.
         if server.has_dropped() && server.member.is_running() { Probe::Answered } else { Probe::Failed }
     }
 
@@ -130,7 +145,8 @@ impl Ranking<'_> {
         self.membership.member(&server.node).map(|member| Version::of(member, self.name)).unwrap_or_default()
     }
 
-    /// Case `private`: a private address is not published beside public ones, unless `publish` names it.
+    /// Case `private`: returns the servers that are left out because they have only private addresses, while others
+    /// have public ones. A server is not left out if its `publish` setting names the address.
     pub(super) fn private_servers<'s>(
         &self,
         servers: &'s [Instance],

@@ -4,6 +4,8 @@
 //! A server is *up* if its node runs, it announces `up`, and it is not in maintenance. It is *good* if other nodes have
 //! also found no [`Fault`]. It is *untried* if its node runs but supplies no check results. Like a failed one, it is then
 //! judged by a probe of its public address.
+//!
+//! The *verify rule* makes those probes. `a.APP`, `p.APP`, `p` and `m.NODE` are names of tags.
 
 use core::net::IpAddr;
 use std::rc::Rc;
@@ -20,6 +22,7 @@ use crate::time::Instant;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
     pub node: Rc<str>,
+    /// The node's state in the member list.
     pub member: State,
     /// The state in the node's last `a.APP` tag.
     pub app: AppState,
@@ -31,7 +34,8 @@ pub struct Instance {
     pub withdrawn_by: Option<Box<str>>,
     /// The server has the turn for a release or a reboot.
     pub has_turn: bool,
-    /// How the server keeps its place in DNS during its turn, if it does.
+    /// Set during the server's turn if it was the only published server when the turn began. It says how it keeps that
+    /// place.
     pub(in crate::safety) place: Option<KeptPlace>,
     /// When the member entered its state.
     pub since: Instant,
@@ -39,7 +43,8 @@ pub struct Instance {
     pub absences: Absences,
     /// Orders the servers by their last failure. The lowest number has gone longest without one.
     pub last_failure: Option<u32>,
-    /// The sorted addresses from `p.APP`, or else from `p`, or else the gossip address.
+    /// The sorted addresses to publish. They come from the app's tag `p.APP`, or else from the node's tag `p`. Without
+    /// either, this is the gossip address.
     pub addrs: Vec<IpAddr>,
     /// The address that a failed server with several addresses seems to have left; see [`crate::view::new_address`]. It
     /// is rare, so it is boxed.
@@ -52,6 +57,7 @@ pub struct Instance {
     pub copied_at: u32,
 
     // The rest is this node's evidence, from `facts.rs`.
+    /// What other nodes have found wrong with the server, although it announces no failure.
     pub fault: Option<Fault>,
     /// The server is the primary, and the standbys are read-only.
     pub is_only_writer: bool,
@@ -78,10 +84,12 @@ pub enum Untried {
     TagsMissing,
 }
 
-/// The result of probing a node's public endpoint. Of several results for one node, the first in this order counts.
+/// The result of probing a node's public endpoint. The variants are ordered from best to worst. Of several results for
+/// one node, the best counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Probe {
     Answered,
+    /// There is no result yet.
     Pending,
     /// No address answered, or the app has nothing to probe.
     Failed,
@@ -168,13 +176,15 @@ impl Instance {
             && self.may_be_up()
     }
 
-    /// Whether the verify rule keeps it in DNS.
+    /// Whether the verify rule keeps it in DNS: it is published, supplies no check results, and answers the probe.
     pub(super) fn is_kept_by_probe(&self) -> bool {
         self.is_published && self.may_still_serve() && self.fault.is_none() && self.probe == Probe::Answered
     }
 
-    /// Case `open-port`: a port that is merely open keeps a server in DNS. It neither counts for `min_up`, nor brings the
-    /// server back.
+    /// Whether it supplies no check results, but the probe shows that the app works.
+    ///
+    /// Case `open-port`: a port that is merely open does not show that. It keeps a server in DNS, but neither counts
+    /// for `min_up`, nor brings the server back.
     pub(super) fn serves_unchecked(&self) -> bool {
         self.may_still_serve() && self.probe == Probe::Answered && !self.is_only_open
     }
@@ -191,12 +201,13 @@ impl Instance {
         self.addrs.iter().any(|&addr| contains(set, addr))
     }
 
-    /// Whether the visitors of `other` can use this instance. Many have no IPv6.
+    /// Whether the visitors of `other` can use this instance. Many visitors have no IPv6, so it needs an IPv4 address
+    /// if `other` has one.
     pub fn can_replace(&self, other: &Self) -> bool {
         self.addrs.iter().any(IpAddr::is_ipv4) || !other.addrs.iter().any(IpAddr::is_ipv4)
     }
 
-    /// Whether the verify rule has taken its old address out of `addrs`.
+    /// Whether the server is known to have left its `old_address`, which has therefore been taken out of `addrs`.
     pub fn has_moved(&self) -> bool {
         self.old_address.as_ref().is_some_and(|old| !self.addrs.contains(old))
     }

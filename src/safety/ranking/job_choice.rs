@@ -1,5 +1,7 @@
 //! Prepares the choice of addresses for one job, and calls it (`choice.rs`). It finds the set that counts as published,
 //! leaves out the servers that must never be published, and makes no choice at all while this node knows too little.
+//!
+//! `policy.backup` is set if the app has `publish_max`, the limit on the number of published servers.
 
 use super::choice::{Chooser, decide, withdrawal};
 use super::instance::Instance;
@@ -11,12 +13,15 @@ use crate::safety::addresses::{self, Address, Addresses, union};
 use crate::safety::{Decision, Reason};
 
 impl Ranking<'_> {
-    /// The decision for `job`, before the rules stranger and max_remove. Without a job, it is only for reports.
+    /// The decision for `job`, before `publish.rs` applies its limits on removals. If `job` is `None`, the decision is
+    /// used only for reports.
     pub(super) fn choose(&self, servers: &[Instance], memory: &Memory, job: Option<&Job<'_>>) -> Decision {
         let published = self.without_forgotten(servers, self.assumed_published(servers, job));
+        // The servers that have only private addresses, while others have public ones.
         let private = self.private_servers(servers, published.as_deref().unwrap_or_default());
         // Case `barred`: no rule publishes a server with old data, or a standby that may accept writes.
         let is_eligible = |server: &&Instance| !server.is_barred() && !private.contains(server);
+        // The list is copied only if some server must be left out.
         let eligible: Vec<Instance>;
         let instances = if servers.iter().all(|server| is_eligible(&server)) {
             servers
@@ -47,9 +52,9 @@ impl Ranking<'_> {
         if self.may_withdraw
             && let Some(job) = job
         {
-            // `withdraw_self` lets a node without quorum remove its own addresses. It starts from the addresses that are
-            // certainly published. With those that only may be, two nodes that withdraw at once would keep adding each
-            // other again.
+            // `withdraw_self` lets a node without quorum remove its own addresses. It subtracts them from the addresses
+            // that are certainly published. If it also kept those that only may be published, two nodes that withdraw
+            // at once would keep adding each other again.
             decision.withdrawal =
                 withdrawal(&Chooser { published: job.published.as_deref(), ..chooser }, self.me);
         }
@@ -71,7 +76,8 @@ impl Ranking<'_> {
             return Some(Reason::UnheardStandby);
         }
 
-        // Case `first-results`: nothing is published for the first time until every running server has a result.
+        // Case `first-results`: nothing is published for the first time until every running server has a check result.
+        // The operator's `picored sync` (`is_manual`) does not wait.
         let awaits_checks = !is_published_known && !job.is_some_and(|job| job.is_manual);
         if !awaits_checks {
             return None;
@@ -80,17 +86,19 @@ impl Ranking<'_> {
         Some(Reason::NoFirstResult { node: starting.node.clone() })
     }
 
-    /// The set that a decision takes for published: what the job may have published, or without a job the last decision.
+    /// The set that a decision assumes to be published. For a job, it has all addresses that the job may have
+    /// published. Without a job, it is the last desired set (`self.last`).
     ///
-    /// Case `backup-agreement`: with `publish_max`, nodes that each publish only themselves must agree on who is chosen. So
-    /// they count every good server as published, which skips `hold_up`. Otherwise the others would make a returned server
-    /// wait, while that server, which does not know that it was away, would not.
+    /// Case `backup-agreement`: with `publish_max`, nodes that each publish only their own addresses must agree on
+    /// which servers are chosen. But a server that returns does not know that it was away. The others would make it
+    /// wait for `hold_up`, and it would not wait itself. So all nodes assume that every server that is up and reachable
+    /// is published, and then none waits.
     fn assumed_published(&self, servers: &[Instance], job: Option<&Job<'_>>) -> Option<Addresses> {
         match job {
             None if self.policy.backup.is_some() => Some(good_addresses(servers).into()),
             None => self.last.clone(),
-            // The record shows only this server. The last decision tells which other one keeps its place while it
-            // restarts.
+            // Such a job knows only whether this server is published. The last desired set adds the other chosen
+            // servers, so that one of them keeps its place while its picored restarts.
             Some(job) if job.scope == Scope::OwnAddresses && self.policy.backup.is_some() => {
                 let before =
                     self.last.clone().or(job.possibly_published.clone().filter(|set| !set.is_empty()))?;
@@ -100,8 +108,8 @@ impl Ranking<'_> {
         }
     }
 
-    /// Case `min-up-forgotten`: no rule keeps the address of a node that was taken off the member list, as by
-    /// `picored forget`, unless another member has that address now.
+    /// Case `min-up-forgotten`: returns `set` without the addresses of nodes that were taken off the member list, as by
+    /// `picored forget`, so that no rule keeps them. An address stays if another server has it now.
     pub(super) fn without_forgotten(
         &self,
         servers: &[Instance],
@@ -120,6 +128,7 @@ impl Ranking<'_> {
     }
 }
 
+/// The addresses of the servers that are up, and that no other node has found silent or unreachable.
 fn good_addresses(servers: &[Instance]) -> Vec<Address> {
     let good = servers.iter().filter(|server| server.is_good());
     addresses::sorted(good.flat_map(Instance::addresses).collect())

@@ -1,8 +1,12 @@
 //! Gives one server its two verdicts, one for DNS and one for reports, and answers the questions that depend on them.
 //!
-//! A running server's verdict is the one that it announces itself. If its picored has failed or cannot run its checks, this
-//! node's probe decides instead. The two verdicts differ after an overload: a slow server that passes again is reported
-//! as well at once, but stays slow for DNS until its failures are forgotten.
+//! A running server's verdict is the one that it announces itself. If its picored has failed or cannot run its checks,
+//! this node's probe decides instead. The two verdicts differ after an overload: when a slow server passes its checks
+//! again, reports give it the verdict `Well` at once. For DNS it keeps the verdict `Slow` until its failures are
+//! forgotten.
+//!
+//! A server's `report` has what it says about itself: `finding` is its own verdict, and `latest` is what its most
+//! recent checks show. It is *good* if it announces `up`, and other nodes have found it neither silent nor unreachable.
 
 use super::instance::{Fault, Instance, Probe};
 use super::tags::Latest;
@@ -23,6 +27,7 @@ impl Instance {
         match self.fault {
             Some(Fault::Silent) => Verdict::Dead,
             Some(Fault::Unreachable) => Verdict::Unreachable,
+            // `untried`: its node runs, but supplies no check results.
             None if self.member == State::Dead || self.untried.is_some() => self.by_its_probe(),
             None => self.by_its_checks(),
         }
@@ -30,6 +35,7 @@ impl Instance {
 
     /// The verdict by the server's latest checks, without damping. Reports get it through `ServerStatus`.
     pub fn reported_verdict(&self) -> Verdict {
+        // Only the verdicts `Strained`, `Slow` and `Flaky` are damped, so only they give way to the latest checks.
         let verdict = match (self.verdict(), self.report.latest) {
             (verdict, _) if !verdict.fails_some_requests() => verdict,
             (_, Some(Latest::Well)) => Verdict::Well,
@@ -38,9 +44,12 @@ impl Instance {
             (_, Some(Latest::Failing)) => Verdict::Failing,
             (verdict, _) => verdict,
         };
+        // A server can count as well although its page lacks the check's text, if no server has the text. Reports still
+        // show it.
         if self.report.lacks_text && verdict.rank() == Rank::Well { Verdict::Mismatch } else { verdict }
     }
 
+    /// The verdict that the server announces itself. `forced` means that the operator has set the state.
     fn by_its_checks(&self) -> Verdict {
         match self.app {
             AppState::Up if self.forced => Verdict::Well,
@@ -60,9 +69,11 @@ impl Instance {
         }
 
         match self.probe {
+            // The port is open, but nothing shows that the app behind it works.
             Probe::Answered if self.is_only_open => Verdict::Down,
             Probe::Answered => Verdict::Unchecked,
             Probe::Pending => Verdict::Pending,
+            // Its node failed less than `node_down_after` ago, and may be back before it is removed.
             Probe::Failed if self.has_just_vanished => Verdict::Pending,
             Probe::Failed => failed,
         }
@@ -73,7 +84,7 @@ impl Instance {
         self.is_good() && self.verdict().fails_some_requests()
     }
 
-    /// Whether it is well, and its last check has passed in about the usual time.
+    /// Whether the server is *sound*: it has the best rank, and its last check has passed in about the usual time.
     pub fn is_sound(&self) -> bool {
         self.verdict().rank() == Rank::Well && !self.is_wavering()
     }
@@ -89,7 +100,7 @@ impl Instance {
         self.member == State::Suspect || self.report.latest == Some(Latest::JustFailed)
     }
 
-    /// Whether it has no verdict yet, as during `grace`, and its last check has failed.
+    /// Whether it has no verdict yet, as in the first seconds after a start, and its last check has failed.
     pub fn fails_to_start(&self) -> bool {
         self.awaits_check() && !self.in_maintenance() && self.report.latest == Some(Latest::JustFailed)
     }
@@ -112,6 +123,8 @@ impl Instance {
 
     /// Whether it gives no reply, although its port is open as far as this node knows.
     pub(super) fn may_only_hang(&self) -> bool {
+        // A server that announces `down` also says whether its port is closed. For any other, this node's probe must
+        // show it.
         let is_open = match self.app {
             AppState::Down => self.report.latest != Some(Latest::Closed),
             _ => self.is_kept_by_probe(),

@@ -8,8 +8,9 @@ use crate::safety::addresses::{self, Address, sorted, union};
 use crate::safety::{AllDown, MinUp, Reason};
 
 impl Chooser<'_> {
-    /// Returns the set to publish, or `None` if there must be no run, and the reason. `set` and `held` are the result of
-    /// judging each server by itself.
+    /// Returns the set to publish, or `None` if there must be no run, and the reason. `set` and `held` come from
+    /// judging each server by itself: the addresses to publish, and those to leave as they are. `good` servers are up
+    /// and reachable, and `min_up` asks for `needed`.
     pub(super) fn below_min_up(
         &self,
         set: &[Address],
@@ -17,13 +18,14 @@ impl Chooser<'_> {
         good: usize,
         needed: usize,
     ) -> (Option<Vec<Address>>, Reason) {
-        // Keeping an unknown or empty set would mean removing addresses, so then there is no run.
+        // `keep` gives the published addresses plus `more`. If the published set is unknown or the result is empty,
+        // writing it could remove addresses from DNS, so then there is no run.
         let keep = |more: &[Address]| match self.published.map(|published| union(more, published)) {
             Some(kept) if !kept.is_empty() => (Some(kept), Reason::KeepLast { good, needed }),
             _ => (None, Reason::NothingToKeep { good, needed }),
         };
-        // Case `min-up-undecided`: `all_down` waits for a server that may be good in seconds, as after a restart of
-        // picored.
+        // Case `min-up-undecided`: some server may be up within seconds, as after a restart of its picored. Until that
+        // is decided, the published addresses stay, whatever `all_down` says.
         let undecided = held.iter().any(|(_, reason)| is_brief(reason));
         let all = self.addresses_of(&|server| server.is_in_service() && !server.has_lost_address());
 
@@ -31,6 +33,7 @@ impl Chooser<'_> {
             AllDown::All if !undecided && !all.is_empty() => {
                 (Some(union(&all, self.published.unwrap_or_default())), Reason::MinUp { good, needed })
             }
+            // While no server at all is up, publish those that fail in the least bad way.
             AllDown::Best => match self.best_rank().filter(|_| good == 0 && !undecided) {
                 Some(set) => (Some(set), Reason::BestRank),
                 None => keep(set),
@@ -39,6 +42,7 @@ impl Chooser<'_> {
             AllDown::Empty | AllDown::Fallback(_) if undecided => keep(&[]),
             AllDown::Empty => (Some(Vec::new()), Reason::MinUp { good, needed }),
             AllDown::Fallback(list) => {
+                // Fallback addresses belong to no node.
                 let list = list.iter().map(|&addr| Address { addr, node: "".into() });
                 (Some(sorted(list.collect())), Reason::Fallback { good, needed })
             }
@@ -48,9 +52,13 @@ impl Chooser<'_> {
     /// Returns `set` without the *lost* addresses, at which their servers say that they can no longer be reached. Returns
     /// `None` if there must be no run.
     ///
-    /// Somebody else may have a lost address by now, so no run writes it. That holds even if it counts as published,
-    /// because after overlapping runs that is only a guess. But the server may only be behind a firewall. So a run that
-    /// would just remove the address, and add no other, is not made. An address in `chosen` has a new owner, and is not
+    /// Somebody else may have a lost address by now, so no run may write it. That is so even if we believe that it is
+    /// published already, because after overlapping runs that belief is only a guess.
+    ///
+    /// On the other hand, the server may still have the address, and only be behind a firewall. So no run is made just
+    /// to remove it: if the set has a lost address and adds no new one, the result is `None`.
+    ///
+    /// `chosen` are the addresses that the servers' own verdicts put into DNS. One of those has a new owner, and is not
     /// lost.
     pub(super) fn without_lost(&self, set: Vec<Address>, chosen: &[Address]) -> Option<Vec<Address>> {
         let lost = addresses::difference(&self.addresses_of(&Instance::has_lost_address), chosen);
@@ -60,7 +68,8 @@ impl Chooser<'_> {
     }
 }
 
-/// Whether a server that is held for this reason will soon be published or removed.
+/// Whether a server that is held for this reason will soon be published or removed. The exceptions are servers that
+/// supply no check results and stay as long as they answer probes.
 fn is_brief(reason: &Reason) -> bool {
     !matches!(
         reason,

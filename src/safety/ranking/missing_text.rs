@@ -11,22 +11,26 @@ use super::verdict::Rank;
 impl Ranking<'_> {
     /// Whether the checks should go by the status alone, because no usable server's page has the text.
     ///
-    /// The servers without the text then count as up, and all other rules rank them as usual. Only a server with the text
-    /// ends this. It begins only if this node may act, and no server may be about to pass its checks.
+    /// The servers without the text then count as up, and all other rules rank them as usual. This mode begins only if
+    /// this node may act, and no server may be about to pass its checks. It ends when a usable server has the text.
     pub(super) fn ignores_text(&self, site: &Site<'_>) -> bool {
         let lacking = || site.servers.iter().filter(|server| server.report.lacks_text);
+        // Some server that lacks the text must be running, or answer this node's probes.
         if !lacking().any(|server| server.member.is_running() || server.serves_unchecked()) {
             return false;
         }
-        // An older runner would report that the site has recovered.
+        // A runner before version 0.9 does not know this mode. It would see the servers come up, and report that the
+        // site has recovered.
         if self.membership.members().any(|member| member.state.is_running() && member.tags().predate(9)) {
             return false;
         }
 
-        // A server without the text ranks above `Mismatch` only if the checks already go by the status.
+        // A server without the text normally has the rank `Mismatch`. If one has a better rank, the mode has already
+        // begun.
         let has_begun = lacking().any(|server| server.verdict().rank() < Rank::Mismatch);
-        // Servers that only may serve (no result yet, or in maintenance and published) prevent the beginning, but end
-        // nothing.
+        // Whether a server that does not lack the text stands in the way of the mode. One that works always does, if
+        // visitors can get to it. One that only may serve keeps the mode from beginning, but does not end it. That is a
+        // server without a result yet (`Unknown`), or a published one that the operator has taken out (`Excluded`).
         let is_better = |server: &Instance| match server.verdict().rank() {
             Rank::Well | Rank::Impaired => site.has(server) && !self.is_out_on_suspicion(site, server),
             Rank::Unknown => !has_begun,

@@ -9,7 +9,8 @@
 //! 4. `choice` chooses the addresses with `server_choice` and `min_up`, and `publish` and `job_choice` repeat that for each
 //!    job.
 //!
-//! Each special case is marked with the word "Case" and its name. `scripts/dev/mutants` has a mutation of that name.
+//! Each special case is marked with the word "Case" and its name. Under that name, `scripts/dev/mutants` breaks the
+//! case on purpose, to prove that a test notices.
 
 mod announced;
 pub mod backup;
@@ -68,22 +69,24 @@ pub struct Ranking<'a> {
     pub config: &'a Config,
     pub membership: &'a Membership,
     pub voters: &'a Voters,
-    /// Whether this node may change DNS at all, by the rules settle, self-check, quorum and witness.
+    /// Whether this node may change DNS at all, or else the reason why not, such as a missing quorum.
     pub may_act: &'a Result<(), Reason>,
     /// This node has lost the quorum, and `withdraw_self` lets it remove its own addresses.
     pub may_withdraw: bool,
+    /// More than half of the voters are alive.
     pub has_majority: bool,
     /// `picored sync --force` is in effect.
     pub is_forced: bool,
-    /// What any handler may have published.
+    /// All addresses that any of the app's handlers has published, or may have. It is `None` if that is unknown.
     pub published: Option<Addresses>,
     /// The addresses that the app's first shared job has published.
     pub shared_set: Option<&'a [Address]>,
-    /// `shared_set` and the addresses that this job only may have published. With `publish_max`, these keep their places.
+    /// `shared_set`, plus the addresses for which it is unknown whether that job has published them. If `publish_max`
+    /// limits the set, these servers are preferred to equally good ones.
     pub incumbents: Option<Addresses>,
     /// The last desired set.
     pub last: Option<Addresses>,
-    /// The servers that the outside rule has removed.
+    /// The servers that were removed because their observers cannot reach them.
     pub unreachable: Vec<Rc<str>>,
     /// Returns what this node's pings and probes have found about a server.
     pub probed: Box<dyn Fn(&Instance) -> Probed + 'a>,
@@ -94,7 +97,8 @@ pub struct Ranking<'a> {
 /// What a node remembers about an app's other servers. [`standing::Standing`] is what it remembers about itself.
 #[derive(Default)]
 pub struct Memory {
-    /// When the servers whose configuration no longer has the app leave DNS. See [`ROLLOUT_TIME`].
+    /// A server whose configuration no longer has the app stays in DNS at first, because a new file may be on its way
+    /// to all servers. From this time on, the change counts as intended, and such servers leave. See [`ROLLOUT_TIME`].
     drop_is_intended_at: Option<Instant>,
     /// The failed members that have been seen serving since their failure.
     seen_serving: Vec<Rc<str>>,
@@ -102,14 +106,17 @@ pub struct Memory {
     pub recalled: Vec<Rc<str>>,
     /// The site was overloaded in the last pass.
     pub is_overloaded: bool,
+    /// Whether the site is down, or has just been.
     outage: outage::LastOutage,
+    /// The app's primary as of the last pass, if it has one.
     pub primary: Option<Rc<str>>,
-    /// The max_remove rule's history for each handler.
+    /// For each handler, the recently published sets, by which the setting `max_remove` limits removals.
     removals: Vec<(Box<str>, RemovalHistory)>,
 }
 
 /// The result of a pass for one app.
 pub struct Ranked {
+    /// The app's instances, sorted by node.
     pub servers: Vec<Instance>,
     /// How much the site needs this server. Its [`standing::Standing`] reads that, and may change its tags.
     pub need: Need,
@@ -122,14 +129,18 @@ pub struct Ranked {
 }
 
 impl Ranking<'_> {
+    /// Makes steps 1, 3 and 4 for the app: builds its servers, judges the site, and chooses the addresses for each job.
     pub fn decide(&self, jobs: &[Job<'_>], memory: &mut Memory) -> Ranked {
         let servers = self.servers(memory);
         let (need, site) = self.judge_site(&servers, memory);
 
+        // Decide for each job and combine the decisions. A job's own decision is kept only if it differs from the
+        // combined one.
         let mut differing = self.decide_jobs(&servers, jobs, memory);
         let mut overall = self.overall(&servers, memory, &differing);
         differing.retain(|(_, decision)| *decision != overall);
         differing.shrink_to_fit();
+        // The decision must be made again when one of the timers in `memory` ends.
         let drop_at = memory.drop_is_intended_at.filter(|at| *at > self.now);
         overall.until = earliest([overall.until, drop_at, memory.outage.deadline()]);
         memory.primary = self.primary(&servers, &overall, memory);

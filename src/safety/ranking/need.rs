@@ -1,5 +1,5 @@
-//! The words in which the ranking says how a site is, and how much it needs one server. A server that is slow, flaky or
-//! an old copy is published only while the site needs it. `site.rs` and `own_need.rs` compute these values.
+//! The types with which the ranking says how a site is, and how much it needs one server. A server that is slow, flaky
+//! or an old copy is published only while the site needs it. `site.rs` and `own_need.rs` compute these values.
 //!
 //! The functions at the end say whether other servers can take over one server's visitors.
 
@@ -15,10 +15,12 @@ names! {
         /// No server is known to serve, but one may.
         #[default]
         Unknown = "unknown",
+        /// Servers serve, and none fails.
         Well = "well",
         /// A server fails, and others serve.
         Degraded = "degraded",
-        /// Servers that fail some requests stay published, because most do, or no other is left.
+        /// Servers that fail some requests stay published, because most servers fail some, or because no better server
+        /// is left.
         Overloaded = "overloaded",
         /// No server serves, or none shows the text that the checks look for.
         Down = "down",
@@ -33,13 +35,15 @@ pub struct Need {
     pub site: SiteState,
     /// Too few other servers are well.
     pub is_short: bool,
+    /// How many of the site's servers are under strain.
     pub strained: Strained,
-    /// Most servers would count as under strain, if this server and those whose last check was slow or failed were
-    /// included.
+    /// The other servers have no room for this one's visitors. That is so if most servers are under strain, when this
+    /// server and all whose last check was slow or failed are counted as strained too.
     pub is_crowded: bool,
-    /// The app has `publish_max`, a published server is under strain, and no published server is well and free of strain.
+    /// The app publishes at most `publish_max` servers, and those are struggling: one is under strain, and none is well
+    /// and free of strain.
     pub has_loaded_places: bool,
-    /// No server ranks above those whose page lacks the check's text, so the checks go by the status alone.
+    /// No usable server's page has the text that the checks look for, so the checks go by the HTTP status alone.
     pub ignores_text: bool,
 }
 
@@ -53,7 +57,7 @@ pub enum Strained {
 }
 
 impl Need {
-    /// Whether the well servers are too few for the site, or probably are.
+    /// Whether the site probably needs this server: too few others are well, or most servers are under strain.
     pub fn is_high(self) -> bool {
         self.is_short || self.strained == Strained::Most
     }
@@ -63,7 +67,8 @@ impl Need {
         self.site == SiteState::Down || (self.site == SiteState::Overloaded && self.is_high())
     }
 
-    /// Whether too few other servers are well, or most are under strain and visitors already lose requests.
+    /// Whether the site certainly needs this server. Unlike for [`Need::is_high`], it is not enough that most servers
+    /// are under strain. Visitors must also be losing requests already.
     pub fn is_proven(self) -> bool {
         self.is_short || (self.strained == Strained::Most && self.site == SiteState::Overloaded)
     }
@@ -82,13 +87,15 @@ pub fn can_do_without(
     others.clone().count() >= policy.min_up.of(all) && others.any(|other| other.can_replace(server))
 }
 
-/// Whether `server` is fit to take the visitors of another server that begins its turn, or refuses them.
+/// Whether `server` is fit to take the visitors of another server, which begins its turn or closes its door. It must be
+/// unsuspected, up and reachable, and must not be known to fail some requests.
 pub fn takes_more_visitors(server: &Instance) -> bool {
     server.member == State::Alive && server.is_good() && !server.is_overloaded()
 }
 
-/// Whether `other` may take the visitors of a server that begins its turn. If that server `is_strained`, another one under
-/// strain will do, because the turn's command may be the repair.
+/// Whether `other` may take the visitors of a server that begins its turn. `is_strained` says whether the server that
+/// begins its turn is under strain. If so, `other` may be under strain too. Otherwise a release that repairs the cause
+/// of the strain could never begin.
 pub fn relieves(other: &Instance, is_strained: bool) -> bool {
     takes_more_visitors(other)
         || (is_strained && other.member == State::Alive && other.strain().is_some() && other.fault.is_none())

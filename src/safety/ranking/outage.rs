@@ -14,8 +14,11 @@ use crate::check::AppState;
 use crate::safety::AllDown;
 use crate::time::Instant;
 
-/// How long the servers get after an outage of the site to work off the requests that have waited. If it were longer, a
-/// server that hangs could stay for over 90 s beside slow ones, which take over 70 s to prove that they serve.
+/// How long the servers get after an outage of the site to work off the requests that have waited. A server that does
+/// not answer stays published for that long.
+///
+/// No server should stay for over 90 s while better ones are left out. Slow servers already take over 70 s to prove
+/// that they serve, so this cannot be longer.
 const BACKLOG_TIME: Duration = Duration::from_secs(15);
 
 /// Whether the site is down, or has just been.
@@ -30,6 +33,7 @@ pub(super) enum LastOutage {
 }
 
 impl LastOutage {
+    /// The value for this pass, given the site's present state.
     pub(super) fn next(self, now: Instant, site: SiteState) -> Self {
         match self {
             _ if site == SiteState::Down => Self::Ongoing,
@@ -51,7 +55,7 @@ pub struct OutageSigns {
     pub begins_to_fail: bool,
     /// Another server counts as down, but its checks pass again.
     pub recovers: bool,
-    /// Another server recovers, or fails at an open port.
+    /// Another server recovers, or may do so soon, because it fails although its port is open.
     pub may_recover: bool,
 }
 
@@ -67,12 +71,14 @@ impl OutageSigns {
         signs
     }
 
-    /// Case `hurry`: a server checks every `fastinter` while it is up and another begins to fail, or the reverse.
+    /// Case `hurry`: whether this server, whose state is `own`, should check at the short interval `fastinter`. If it
+    /// is down, it does so while another server recovers. Otherwise it does so while another begins to fail.
     pub fn hurries(self, own: AppState) -> bool {
         if own == AppState::Down { self.recovers } else { self.begins_to_fail }
     }
 }
 
+/// Whether `server` gives wrong answers, or gives none although its port is open.
 fn fails_at_open_port(server: &Instance) -> bool {
     server.verdict().answers_wrongly() || server.may_only_hang()
 }
@@ -94,8 +100,9 @@ impl Chooser<'_> {
             return true;
         }
 
-        // Case `no-sound-server`: a server that fails at an open port stays while no server that is up is sound. That lasts
-        // for 60 s after its last success, or for 15 s after an outage of the site.
+        // Case `no-sound-server`: a server that fails at an open port stays while the servers that are up show trouble
+        // too, because all may have the same fault. That lasts for 60 s after its last success, or for 15 s after an
+        // outage of the site.
         let may_share_fault = is_just_down(server) || (self.follows_outage && fails_at_open_port(server));
         may_share_fault && self.is_any_up() && !self.has_better_server_than(server)
     }

@@ -17,16 +17,20 @@ impl Ranking<'_> {
         let local = site.instances.iter().find(|server| *server.node == *self.me);
         let need = local.map(|local| site.need_for(local, self.policy)).unwrap_or_default();
 
+        // The rest matters only for an app with `publish_max` (`policy.backup`), where some servers get no visitors.
+        // The places are *loaded* if a published server is under strain, and no published server is fully well.
         let published = || site.instances.iter().filter(|server| self.has_in_dns(server));
         let has_strained_place =
             self.policy.backup.is_some() && published().any(|server| server.strain().is_some());
         let has_loaded_places = has_strained_place
             && !published().any(|server| server.verdict() == Verdict::Well && server.strain().is_none());
 
-        // Strain is no sign of load if only servers without visitors have it.
+        // If well servers without strain fill all places, any strain is on servers without visitors. It is then no sign
+        // of load.
         let is_idle = !has_strained_place && self.has_well_places(site.instances);
         let strained = if is_idle { Strained::None } else { need.strained };
         let ignores_text = self.ignores_text(site);
+        // `doubted` turns "down" into "unknown" if this node may be cut off.
         Need { site: self.doubted(need.site), strained, has_loaded_places, ignores_text, ..need }
     }
 }
@@ -37,14 +41,17 @@ impl Site<'_> {
     /// Case `pending-neutral`: another server whose verdict is pending does not change whether `server` is needed. The
     /// cause is usually a restart of picored.
     pub fn need_for(&self, server: &Instance, policy: &AppPolicy) -> Need {
-        // Another server counts if it is well. A pending one counts too, unless `server` is impaired and already `up`. So a
-        // pending server neither makes an impaired one leave, nor brings one in.
+        // Another server can replace `server` if it is well. One with a pending verdict (`Rank::Unknown`) is counted in
+        // the way that changes nothing. If `server` is impaired and announces `up` because it is needed, the pending
+        // one does not count, so `server` stays. Otherwise the pending one counts, so `server` is not brought in.
         let is_helping = server.is_up() && server.verdict().rank() == Rank::Impaired;
         let good_enough = if is_helping { Rank::Well } else { Rank::Unknown };
         let counts = |other: &Instance| other.verdict().rank() <= good_enough && self.has(other);
 
         let is_short = !can_do_without(server, self.instances, policy, &counts);
         let is_strained = |other: &Instance| other.strain().is_some();
+        // A server has no room for more visitors if it is under strain, or its last check has failed or was slow
+        // (`is_wavering`).
         let has_no_room =
             |other: &Instance| other.node == server.node || is_strained(other) || other.is_wavering();
         let is_crowded = self.strained(&has_no_room) == Strained::Most;
@@ -57,10 +64,10 @@ impl Site<'_> {
         }
     }
 
-    /// Case `site-overload`: most are strained if these are at least two, and more than the others that serve.
+    /// Case `site-overload`: says whether none, some or most of the servers satisfy `is_strained`. It is most if they
+    /// are at least two, and outnumber the other servers that serve.
     ///
-    /// Envoy's panic threshold is a half too. Envoy counts all unhealthy hosts, and then uses the dead ones again. Here
-    /// only servers that still answer count.
+    /// Servers that are dead, silent or unreachable count on neither side.
     fn strained(&self, is_strained: &dyn Fn(&Instance) -> bool) -> Strained {
         let (mut strained, mut others) = (0, 0);
         for server in &self.servers {

@@ -12,6 +12,7 @@ use crate::time::earliest;
 
 /// One handler's job for the app.
 pub struct Job<'a> {
+    /// The handler's name.
     pub handler: &'a str,
     pub scope: Scope,
     /// The addresses that the job's last successful run published.
@@ -27,9 +28,9 @@ pub struct Job<'a> {
 /// What a job publishes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// All addresses, in a place that the nodes share.
+    /// The addresses of all servers, in a place that the nodes share, such as a DNS zone.
     Shared,
-    /// All addresses, for this node alone.
+    /// The addresses of all servers, in a place that only this node uses, such as a local file.
     Local,
     /// Only this node's addresses.
     OwnAddresses,
@@ -43,6 +44,8 @@ impl Ranking<'_> {
         jobs: &[Job<'_>],
         memory: &mut Memory,
     ) -> Vec<(Box<str>, Decision)> {
+        // max_remove has a history of the recently published sets for each handler. A history that is not put back
+        // below is dropped.
         let mut old_histories = core::mem::take(&mut memory.removals);
         let mut decisions = Vec::with_capacity(jobs.len());
 
@@ -50,7 +53,9 @@ impl Ranking<'_> {
             let mut decision = self.choose(servers, memory, Some(job));
             self.keep_strangers(servers, job, &mut decision);
 
-            // `sync --force` skips max_remove, which also clears the history. A switch to a backup must not be held up.
+            // Apply max_remove. `sync --force` skips it, which also clears the history. So does an app with
+            // `publish_max` (`policy.backup`), because the switch from one server to the next must not be delayed. The
+            // addresses of forgotten members do not count.
             if let Some(percent) = self.config.max_remove
                 && !job.is_forced
                 && self.policy.backup.is_none()
@@ -67,8 +72,8 @@ impl Ranking<'_> {
         decisions
     }
 
-    /// The decisions of all jobs combined, for `status`, `holds` and the log. If the app has no job, this makes a decision
-    /// of its own.
+    /// The decisions of all jobs combined, for `status`, `holds` and the log. If the app has no job, this makes one
+    /// decision just for those reports.
     pub fn overall(
         &self,
         servers: &[Instance],
@@ -94,6 +99,7 @@ impl Ranking<'_> {
         let is_taken_over =
             servers.iter().any(|server| server.member.is_running() && server.addrs.contains(&address.addr));
         match self.membership.member(&address.node) {
+            // An address without a node is a fallback address from the configuration.
             _ if is_taken_over || address.node.is_empty() || self.voters.was_seen_alive(&address.node) => {
                 AddressOwner::Known
             }
@@ -103,8 +109,9 @@ impl Ranking<'_> {
         }
     }
 
-    /// The set that all nodes together have published. If a job publishes only its own addresses, this assumes that the
-    /// other nodes publish theirs as desired.
+    /// The set that all nodes together have published. That is `published`, unless the job publishes only this node's
+    /// addresses. Then the other nodes' desired addresses are added, on the assumption that those nodes have published
+    /// them.
     fn of_all_nodes(&self, scope: Scope, published: Addresses, decision: &Decision) -> Addresses {
         let (Scope::OwnAddresses, Some(desired)) = (scope, &decision.desired) else { return published };
         let others: Vec<Address> =
@@ -113,7 +120,8 @@ impl Ranking<'_> {
     }
 }
 
-/// Combines the decisions of two jobs. An address is desired if either of them desires it.
+/// Combines the decisions of two jobs. An address is desired if either of them desires it. If only one has a desired
+/// set, that decision is taken as it is.
 fn combine(first: Decision, second: Decision) -> Decision {
     let desired = match (&first.desired, &second.desired) {
         (Some(a), Some(b)) if a != b => Some(union(a, b).into()),

@@ -1,6 +1,9 @@
 //! The first part of the choice of addresses: judges each server by itself. It is published, removed, or *held*: left as it
 //! is, whether in DNS or not. For example, a failed member is held while its app still answers, and a returned one until
 //! `hold_up` has passed. `choice.rs` then judges the set as a whole.
+//!
+//! A server is *untried* if its node runs but supplies no check results. Like a failed member, it is judged by this
+//! node's `probe` of its public address.
 
 use super::choice::Chooser;
 use super::instance::{Instance, Probe, Untried};
@@ -22,7 +25,8 @@ enum Choice {
 }
 
 impl Chooser<'_> {
-    /// Returns the set before min_up, and a decision that so far lists only the held addresses.
+    /// Judges each address. Returns those that should be published, and a decision that so far lists only the held
+    /// ones.
     pub(super) fn each_address(&self) -> (Vec<Address>, Decision) {
         let (mut set, mut decision) = (Vec::new(), Decision::default());
         for (address, instance, choice) in choices(self.instances, &|instance| self.choose(instance)) {
@@ -37,6 +41,7 @@ impl Chooser<'_> {
                     if stays {
                         set.push(address.clone());
                     }
+                    // An address that is out of DNS and whose node is gone needs no explanation.
                     if stays || instance.member.is_running() {
                         decision.held.push((address, reason));
                     }
@@ -47,8 +52,10 @@ impl Chooser<'_> {
         (set, decision)
     }
 
+    /// The choice for one server, by the state of its node and of its app.
     fn choose(&self, instance: &Instance) -> Choice {
         match (instance.member, instance.effective()) {
+            // Other nodes have found it silent or unreachable.
             _ if instance.fault.is_some() => Choice::Remove,
             (State::Alive | State::Suspect, AppState::Up) => self.choose_up(instance),
             (State::Alive | State::Suspect, AppState::Unknown) if instance.untried.is_some() => {
@@ -57,7 +64,8 @@ impl Chooser<'_> {
             (State::Alive | State::Suspect, AppState::Unknown) => {
                 Choice::Hold(Reason::NoResultYet { node: instance.node.clone() }, None)
             }
-            // Case `quick-turn`: the only published server stays in a quick turn, and hands its visitors over.
+            // Case `quick-turn`: the only published server stays in DNS during a turn that is too short to be worth a
+            // change of DNS. It hands its visitors over meanwhile.
             (_, AppState::Maint) if instance.keeps_place(KeptPlace::Stays) => {
                 Choice::Hold(Reason::QuickTurn { node: instance.node.clone() }, None)
             }
@@ -66,9 +74,11 @@ impl Chooser<'_> {
         }
     }
 
+    /// The choice for a server that is up. If it is not fully published yet, it may have to wait.
     fn choose_up(&self, instance: &Instance) -> Choice {
         let node = instance.node.clone();
-        // If the published set is unknown, holding the address back might remove it.
+        // A server that is already published need not wait. Nor does any if the published set is unknown, because
+        // leaving its address out might remove it from DNS.
         if self.published.is_none_or(|set| instance.addrs.iter().all(|addr| contains(set, *addr))) {
             return Choice::Publish;
         }
@@ -80,7 +90,8 @@ impl Chooser<'_> {
         // Case `hold-up`: a member that has returned waits for `hold_up`, doubled for each flap.
         let flaps = self.flaps_of(instance);
         let stable_at = instance.absences.returned.map(|at| at + flap::hold(self.policy.hold_up, flaps));
-        // Case `hold-behind`: a member with an old copy waits until it has had time to notice that itself.
+        // Case `hold-behind`: a member with an old copy waits until it has had time to notice that itself, and to
+        // announce `down`.
         let informed_at = instance.is_behind.then(|| instance.since + copies::LEARNING_TIME);
 
         let until = stable_at.max(informed_at);
@@ -91,7 +102,8 @@ impl Chooser<'_> {
         Choice::Hold(if flaps > 0 { Reason::Flaps { node } } else { Reason::JustBack { node } }, until)
     }
 
-    /// Case `hold-flaps-last`: flaps count only while enough other servers are published.
+    /// Case `hold-flaps-last`: the number of flaps that lengthen the server's hold. It is 0 unless enough other servers
+    /// are up and published.
     fn flaps_of(&self, instance: &Instance) -> u32 {
         let published = self.published.unwrap_or_default();
         let stays = |other: &Instance| self.counts_as_up(other) && other.is_in(published);
@@ -115,6 +127,7 @@ impl Chooser<'_> {
     fn choose_failed(&self, instance: &Instance) -> Choice {
         let (node, down_at) = (instance.node.clone(), instance.since + self.node_down_after);
         match instance.probe {
+            // A *recalled* server has left DNS since its picored failed, and the site needs it back.
             Probe::Answered if instance.serves_unchecked() && self.recalled.contains(&instance.node) => {
                 Choice::Publish
             }
@@ -143,6 +156,7 @@ impl Chooser<'_> {
 
     /// The sorted addresses of the instances for which `counts` is true.
     pub(super) fn addresses_of(&self, counts: &dyn Fn(&Instance) -> bool) -> Vec<Address> {
+        // Go through `choices`, so that an address that several members share is decided as everywhere else.
         let choose = |server: &Instance| if counts(server) { Choice::Publish } else { Choice::Remove };
         let all = choices(self.instances, &choose).into_iter();
         all.filter(|(_, instance, _)| counts(instance)).map(|(address, ..)| address).collect()
@@ -151,8 +165,8 @@ impl Chooser<'_> {
 
 /// One choice for each address, sorted.
 ///
-/// Case `shared-address`: of several members with one address, as after a rename, a running one decides. Among those, the
-/// choice wins that is most in favour of publishing.
+/// Case `shared-address`: of several members with one address, as after a rename, a running one decides. If several
+/// run, publishing wins over holding, and holding over removing.
 fn choices<'a>(
     instances: &'a [Instance],
     choose: &dyn Fn(&Instance) -> Choice,

@@ -15,14 +15,17 @@ use crate::safety::Reason;
 
 /// An app on all its servers.
 pub struct Site<'a> {
+    /// All instances of the app, sorted by node.
     pub(super) instances: &'a [Instance],
     /// The instances that are meant to serve visitors.
     pub(super) servers: Vec<&'a Instance>,
 }
 
 impl Ranking<'_> {
-    /// The site, in which good servers that get no visitors do not count as serving.
+    /// Builds the site from its `servers`. Good servers that get no visitors are left out, so that they do not count as
+    /// serving.
     pub(super) fn site<'s>(&self, servers: &'s [Instance]) -> Site<'s> {
+        // Servers get no visitors if they are barred, or have only private addresses while others have public ones.
         let mut unvisited = self.private_servers(servers, self.published.as_deref().unwrap_or_default());
         unvisited.extend(servers.iter().filter(|server| server.is_barred()));
 
@@ -41,16 +44,19 @@ impl Ranking<'_> {
         self.policy.backup.as_ref().is_some_and(|backup| well.count() >= backup.publish_max)
     }
 
-    /// The state for reports.
+    /// The site's state for reports. Unlike [`Site::state`], it goes by the servers' latest checks.
     pub(super) fn reported_state(&self, site: &Site<'_>) -> SiteState {
         self.doubted(site.state_by(&|server| match server.reported_verdict() {
             _ if self.is_out_on_suspicion(site, server) => Verdict::Dead,
+            // A page without the check's text is reported as a failure, even while the checks ignore the text. `max`
+            // picks the worse verdict.
             verdict if server.report.lacks_text && !server.is_overloaded() => verdict.max(Verdict::Mismatch),
             verdict => verdict,
         }))
     }
 
-    /// Case `cut-off`: a node that is cut off does not call the site down, because the others may well serve.
+    /// Case `cut-off`: returns `state`, but `Unknown` in place of `Down` if this node is cut off. The servers that it
+    /// cannot reach may well be serving.
     pub(super) fn doubted(&self, state: SiteState) -> SiteState {
         let is_cut_off =
             matches!(self.may_act, Err(Reason::WitnessSilent { .. } | Reason::CannotSend { .. }));
@@ -65,6 +71,7 @@ impl Ranking<'_> {
             && site.instances.iter().any(|other| self.has_in_dns(other))
     }
 
+    /// Whether any handler may have published an address of `server`.
     pub(super) fn has_in_dns(&self, server: &Instance) -> bool {
         server.is_in(self.published.as_deref().unwrap_or_default())
     }
@@ -96,7 +103,8 @@ impl<'a> Site<'a> {
             return if has_failure { SiteState::Degraded } else { SiteState::Well };
         }
 
-        // Case `impaired-comes`: the site is not down while an impaired server has yet to hear that it is needed.
+        // Case `impaired-comes`: no server serves. But the site is not down while one has no result yet, or is only
+        // slow, flaky or an old copy. Such a server will announce `up` as soon as it hears that it is needed.
         let may_serve = servers().any(|server| {
             matches!(verdict(server), Verdict::Pending | Verdict::OldCopy | Verdict::Slow | Verdict::Flaky)
         });

@@ -16,12 +16,13 @@ use crate::time::{Instant, earliest};
 /// What this server remembers in order to decide whether it announces one app as `up`.
 #[derive(Default)]
 pub struct Standing {
+    /// What the last pass has found about the site.
     pub situation: Situation,
     /// Keeps this server in although it fails checks.
     pub despite_failures: Damping,
     /// Keeps this server in although it has an old copy of the site.
     pub despite_copy: Damping,
-    /// When this server last had visitors, or was needed for them.
+    /// When this server was last in DNS, or the site last needed it.
     pub(super) used_at: Instant,
     /// Set while the servers that `publish_max` admits are under strain, and for `calm_time` afterwards (5 minutes by
     /// default). During that time, the load may only be moving to the next server.
@@ -31,9 +32,12 @@ pub struct Standing {
 /// What the last pass has found about the site.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Situation {
+    /// How much the site needs this server.
     pub need: Need,
+    /// Whether other servers are beginning to fail, or to recover.
     pub outage: OutageSigns,
-    /// The node rules let this node act. If they do not, it may be cut off while the other servers are well.
+    /// The safety rules for the whole node, such as the quorum, let it act. If they do not, it may be cut off while the
+    /// other servers are well.
     pub may_act: bool,
     /// The published set is known, and has no address of this server.
     pub is_unpublished: bool,
@@ -44,12 +48,15 @@ pub struct Situation {
 /// What this server has found about itself.
 #[derive(Clone, Copy)]
 pub struct OwnFacts<'a> {
+    /// The settings of the app's checks.
     pub config: &'a check::Config,
+    /// What the checks have found.
     pub checks: Findings,
     /// The app's state, as its checks or the operator have set it.
     pub state: AppState,
     /// This server serves the app, and the operator has not set its state.
     pub follows_checks: bool,
+    /// This server has missed a release of the site.
     pub has_old_copy: bool,
 }
 
@@ -66,8 +73,9 @@ impl<'a> OwnFacts<'a> {
 }
 
 impl Standing {
-    /// Applies the latest checks and the latest `situation`, and tells the checks what follows for them.
+    /// Applies the latest checks and the latest `situation`, and adjusts the app's checks to the result.
     pub fn review(&mut self, now: Instant, app: &mut check::App, has_old_copy: bool) {
+        // While no server's page has the text that the checks look for, they go by the HTTP status alone.
         app.set_ignores_text(now, self.situation.need.ignores_text);
         self.update(now, OwnFacts::of(app, has_old_copy));
 
@@ -75,9 +83,12 @@ impl Standing {
             app.end_hold(now);
         }
         if self.despite_failures.is_in() {
+            // The server is kept in, so its failures must not lengthen a later hold.
             app.forget_flaps();
         }
+        // If the site needs this server, its checks wait longer for a late answer.
         app.set_in_demand(now, self.despite_failures.is_in() || self.situation.need.is_high());
+        // If another server begins to fail or to recover, the checks run more often.
         app.set_hurried(now, self.situation.outage.hurries(app.findings().state));
     }
 
@@ -91,7 +102,9 @@ impl Standing {
         let calm_time = facts.config.calm_time();
         self.remember_load(now, calm_time);
 
-        // Strain on any server is the sign of load. Only a need that comes with load is followed by a stay.
+        // Strain on any server is the sign of load, provided that the setting `overload` is `keep`. A server that was
+        // needed because of load stays in for a while after the need has ended. One that was needed for another reason
+        // does not.
         let is_load =
             facts.config.keeps_overloaded && (need.strained != Strained::None || facts.checks.is_strained);
         self.despite_failures.update(now, self.demand_despite_failures(now, facts), is_load, calm_time);
@@ -105,6 +118,8 @@ impl Standing {
         }
         if self.situation.need.has_loaded_places {
             self.loaded_until = Some(now + calm_time);
+            // A server that is needed again soon after it has left stays in for longer the next time. While the load
+            // lasts, any new need counts as soon.
             self.despite_failures.prolong_relapse_time(now, calm_time);
         }
     }
@@ -122,24 +137,26 @@ impl Standing {
         }
     }
 
-    /// Whether the app's wait after a recovery ends early, because the site cannot wait or the server is in DNS anyway.
+    /// Whether to end the app's hold early. After a recovery, the app normally counts as down until `hold_up` has
+    /// passed, or longer if it flaps. That ends if the site cannot wait, or the server is in DNS anyway.
     pub(in crate::safety) fn ends_hold(&self, checks: Findings) -> bool {
         let Situation { need, outage, may_act, is_desired, .. } = self.situation;
 
         let is_needed = match checks.held {
             None => return false,
-            // Case `return-together`: a server that is in DNS anyway does not wait once another is up.
+            // Case `return-together`: a server that is in DNS anyway does not wait, unless the whole site is down.
             Some(_) if is_desired && need.site != SiteState::Down => true,
-            // Case `hold-app-last`: the wait ends while visitors lose requests for lack of servers. But a server that is
-            // still in DNS goes on waiting if others may recover too. As the only one that is up, it would get all
-            // visitors.
+            // Case `hold-app-last`: the wait ends while visitors lose requests for lack of servers. But a server that
+            // is still in DNS goes on waiting if others may recover too. If it came up first, the others would be
+            // removed, and it would get all visitors.
             Some(Held::ForHoldUp) => need.is_urgent() && (self.is_out_of_dns() || !outage.may_recover),
-            // Case `hold-app-flaps`: flaps count only while the site can do without the server.
+            // Case `hold-app-flaps`: the extra wait for flaps ends if the site needs the server.
             Some(Held::ForFlaps) => need.is_high(),
         };
         self.despite_failures.is_in() || (is_needed && may_act)
     }
 
+    /// Whether this server is neither published nor about to be.
     pub(super) fn is_out_of_dns(&self) -> bool {
         self.situation.is_unpublished && !self.situation.is_desired
     }
@@ -149,6 +166,7 @@ impl Standing {
         checks.state == AppState::Up || self.despite_failures.is_in()
     }
 
+    /// Whether this server announces `down` because it has an old copy, and the site does not need it.
     pub fn is_out_for_copy(&self, facts: OwnFacts<'_>) -> bool {
         facts.has_old_copy && !self.despite_copy.is_in()
     }

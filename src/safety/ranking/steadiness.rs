@@ -1,8 +1,9 @@
 //! Orders an app's servers by their last failure. If only `publish_max` servers are published, the steadiest are preferred.
 //!
-//! The servers' dates may differ, so this is a Lamport clock: a server that recovers takes a number above all that it sees,
-//! and announces it in a tag. The one with the lowest number has gone longest without a failure. For example, all begin
-//! with 0. If par1 fails and recovers, it takes 1. If fra1 does so later, it takes 2, and now comes after par1.
+//! The servers' clocks may differ, so counters stand in for times (a Lamport clock): a server that recovers takes a
+//! number above all that it sees, and announces it in a tag. The one with the lowest number has gone longest without a
+//! failure. For example, all begin with 0. If par1 fails and recovers, it takes 1. If fra1 does so later, it takes 2,
+//! and now comes after par1.
 
 use super::instance::Instance;
 
@@ -18,8 +19,11 @@ impl LastFailure {
         self.0 = Some(FAILING);
     }
 
-    /// Takes the next number if this server has just recovered. `instances` must be current. A new server has proved
-    /// nothing yet, so it also takes the next number, unless no server has ever failed.
+    /// Call this while the app is up. If this server has just recovered, it takes a number above those of all
+    /// `instances`, which must be current.
+    ///
+    /// A new server has proved nothing yet, so it does the same. If no server has ever failed, it takes 0 like the
+    /// others.
     pub fn handle_up(&mut self, instances: &[Instance]) {
         if matches!(self.0, None | Some(FAILING)) {
             let numbers = instances.iter().filter_map(|instance| instance.last_failure);
@@ -33,8 +37,9 @@ impl LastFailure {
     }
 }
 
-/// Returns a function that gives the number of each node's last failure. All get the same number while a running node
-/// announces none, because an older version chooses by name, and all nodes must choose alike.
+/// Returns a function that gives the number of each node's last failure. A running node that announces no number may
+/// have an older version, which chooses servers by name. All nodes must choose alike, so then all servers get the same
+/// number, and the name decides.
 pub fn order(instances: &[Instance]) -> impl Fn(&str) -> u32 {
     let is_agreed = instances.iter().all(|it| it.last_failure.is_some() || !it.member.is_running());
     move |node| match instances.binary_search_by(|instance| (*instance.node).cmp(node)) {

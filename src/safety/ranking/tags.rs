@@ -1,4 +1,5 @@
-//! The tags by which servers tell each other more than `up` or `down`. No other file reads or writes them.
+//! The tags by which servers tell each other more than `up` or `down`. This file has their types, and reads and writes
+//! them.
 //!
 //! `a.APP` is the tag with `up` or `down`. It changes slowly on purpose, because DNS follows it. An overloaded server may
 //! say `up` although it fails checks. The tags here add why (`finding`), and what the checks say right now (`latest`). *The
@@ -14,18 +15,20 @@ use crate::tags::{Entry, Name, Tags};
 /// What a server says about one of its apps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SelfReport {
-    /// `w.q.APP`: the server's verdict on itself, from `recovered` to `unreachable`. It is absent if `a.APP` says it all.
+    /// `w.q.APP`: the server's verdict on itself, which may be any [`Verdict`] in the order from `Recovered` to
+    /// `Unreachable`. It is absent if `a.APP` says it all.
     pub(in crate::safety) finding: Option<Verdict>,
     /// `w.s.APP`: the server fails repeatedly or answers late, and still passes some checks.
     pub strain: Option<Strain>,
-    /// `w.l.APP`: what the server's latest checks say, where its verdict hides that.
+    /// `w.l.APP`: what the server's latest checks say, if its verdict does not show that.
     pub(in crate::safety) latest: Option<Latest>,
-    /// `w.b.APP`: the server's last page has lacked the text, whatever its checks have found since.
+    /// `w.b.APP`: the last page that the server's checks got has lacked the text. This stays set through other
+    /// failures, until a page has the text.
     pub(in crate::safety) lacks_text: bool,
 }
 
 names! {
-    /// What a server's latest checks say, where its verdict hides that.
+    /// What a server's latest checks say, if its verdict does not show that.
     pub enum Latest {
         /// The server does not count as down, but its last check has failed.
         JustFailed = "pending",
@@ -60,6 +63,7 @@ impl SelfReport {
 
         Self {
             finding,
+            // Strain counts only for a member that is known to run, and not just according to the state file.
             strain: if member.state.is_running() && member.heard { strain } else { None },
             latest: tags.get(Name::Latest(app)).and_then(Latest::parse),
             lacks_text: tags.has(Name::MissingText(app)),
@@ -92,13 +96,14 @@ pub fn has_reported_strain(member: &Member, app: &str) -> bool {
     member.tags().has(Name::Strain(app))
 }
 
-/// Case `old-tags`: version 0.5 has no `w.q.APP`, so its finding is read from `w.s.APP` and `w.d.APP`.
+/// Case `old-tags`: version 0.5 has no `w.q.APP`, so its finding is derived from its strain and from the state of its
+/// copy of the site (`w.d.APP`).
 fn finding_of_old_version(strain: Option<Strain>, tags: Tags<'_>, app: &str) -> Option<Verdict> {
     match (strain, tags.get(Name::Copy(app))) {
         (Some(Strain::Flaky), _) => Some(Verdict::Flaky),
         (Some(Strain::Kept), _) => Some(Verdict::Strained),
-        // `stands-in` is an old copy that serves. The value `out` gives no finding, because that server's checks may fail
-        // too.
+        // `stands-in` is an old copy that serves because the site needs it. An old copy that is kept out of DNS (`out`)
+        // gives no finding, because nothing shows whether its checks pass.
         (_, Some("stands-in")) => Some(Verdict::OldCopy),
         _ => None,
     }
@@ -107,9 +112,10 @@ fn finding_of_old_version(strain: Option<Strain>, tags: Tags<'_>, app: &str) -> 
 names! {
     /// `w.t.APP`: the server was the only published one when its turn began, and keeps that place.
     pub enum KeptPlace {
-        /// The server has left DNS, and takes the standby's visitors until its command begins.
+        /// The server has left DNS, but its turn's command has not begun. Until it does, the server still serves the
+        /// visitors that the standby passes on to it.
         Serves = "serves",
-        /// The turn is quick, so the server stays in DNS.
+        /// The turn is too short to be worth a change of DNS, so the server stays published.
         Stays = "stays",
         /// The server is published again as soon as it is up.
         Returns = "returns",
@@ -130,15 +136,19 @@ impl KeptPlace {
 }
 
 names! {
-    /// `w.o.NODE`: why the runner does not publish that server yet. A node cannot see that the others had lost it for a
-    /// while. It learns that from this tag, and needs it for its reports and to judge whether it has missed a release.
+    /// `w.o.NODE`: why the runner does not publish the server NODE yet. A node cannot see by itself that the others
+    /// could not reach it for a while. It learns that from this tag, and needs it for its reports and to judge whether
+    /// it has missed a release.
     pub enum HeldOut {
+        /// The server has returned less than `hold_up` ago.
         JustBack = "back",
+        /// The server waits longer, because it has had several outages in a row.
         Flaps = "flaps",
     }
 }
 
 impl HeldOut {
+    /// The value that announces `reason`, or `None` if that reason is not announced.
     pub fn by(reason: &Reason) -> Option<Self> {
         match reason {
             Reason::JustBack { .. } => Some(Self::JustBack),

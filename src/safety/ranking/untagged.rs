@@ -24,26 +24,32 @@ impl Ranking<'_> {
         let mut announced =
             Instance::all_with(self.name, self.membership.members(), &|member| self.dropped(member));
         self.time_drop(&announced, memory);
+        // Those that have dropped the app go once the timer has ended, or with `picored sync --force`.
         if self.is_forced || memory.drop_is_intended_at.is_some_and(|at| at <= self.now) {
             announced.retain(|server| !server.has_dropped());
         }
         announced
     }
 
-    /// Case `rollout`: a published server whose file lacks the app stays while it answers.
+    /// Case `rollout`: returns an instance for `member` if it has dropped the app but is still published. It then stays
+    /// in DNS while it answers.
     ///
-    /// A new file reaches the servers one at a time. Otherwise a site that leaves the file would shrink to the last server
-    /// that has it, and a renamed one to the first.
+    /// The reason is that a new configuration file reaches the servers one at a time. Suppose that it no longer has a
+    /// site, or has it under another name. Without this rule, the servers would leave DNS one by one, and the last with
+    /// the old file would get all visitors.
     fn dropped(&self, member: &Member) -> Option<Instance> {
         if member.state == State::Left || !(self.lacks_app)(member, self.name) {
             return None;
         }
+        // `shared_set` is what the app's first shared job has published.
         Some(Instance::dropped_by(member, published_for(&member.name, self.shared_set?)?))
     }
 
-    /// Case `rollout-ends`: starts or stops the timer after which the servers that have dropped the app leave DNS. It runs
-    /// if the servers have separate files (no `nodes`), and more than twice as many still serve the app. The drop is then
-    /// taken as intended once [`ROLLOUT_TIME`] has passed.
+    /// Case `rollout-ends`: starts or stops the timer after which the servers that have dropped the app leave DNS. The
+    /// drop counts as intended once the timer has run for [`ROLLOUT_TIME`].
+    ///
+    /// It runs only under two conditions. The configuration has no `nodes` setting, so each server may have a file of
+    /// its own. And the servers that still serve the app are more than twice as many as those that have dropped it.
     fn time_drop(&self, servers: &[Instance], memory: &mut Memory) {
         let dropped = servers.iter().filter(|server| server.has_dropped()).count();
         let serving =
@@ -64,7 +70,8 @@ impl Ranking<'_> {
             && self.assumed_addresses(server).is_some()
     }
 
-    /// Case `missing-tags`: until a member's long tags have arrived, its published addresses stay its own.
+    /// Case `missing-tags`: the addresses to assume for a server whose long tags have not arrived, so that its state is
+    /// unknown. They are those under which it is published. Returns `None` for any other server.
     pub(super) fn assumed_addresses(&self, server: &Instance) -> Option<Vec<IpAddr>> {
         if server.app != AppState::Unknown
             || self.membership.member(&server.node)?.knowledge() != Knowledge::Partial

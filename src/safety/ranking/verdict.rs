@@ -6,6 +6,7 @@ names! {
     /// How a server is. The variants are ordered from best to worst.
     #[derive(PartialOrd, Ord)]
     pub enum Verdict {
+        /// The server passes its checks.
         Well = "well",
         /// The server's picored does not check the app, but the app answers at its public address.
         Unchecked = "unchecked",
@@ -19,7 +20,9 @@ names! {
         OldCopy = "old-copy",
         /// The server has failed checks during an overload, and still answers.
         Strained = "strained",
+        /// The server gives right answers, but after the check's timeout.
         Slow = "slow",
+        /// The server fails too large a share of its checks.
         Flaky = "flaky",
         /// The server answers with a 2xx status, but without the text that its check looks for.
         Mismatch = "mismatch",
@@ -27,12 +30,15 @@ names! {
         Failing = "failing",
         /// The app does not answer its checks.
         Down = "down",
-        /// The outside rule has found the server unreachable, or the server has lost its address.
+        /// The server's observers cannot reach it, or the server has lost its address.
         Unreachable = "unreachable",
         /// Neither the node nor the app answers.
         Dead = "dead",
+        /// The operator has set the app down.
         ForcedDown = "forced-down",
+        /// The server is in maintenance.
         Maintenance = "maintenance",
+        /// The node has left the cluster on purpose.
         Left = "left",
     }
 }
@@ -41,15 +47,17 @@ names! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     Well,
+    /// There is no result yet.
     Unknown,
     /// The server serves, but is published only while the site needs it.
     Impaired,
     /// The server's page lacks the check's text. It is published only while no server has the text.
     Mismatch,
-    /// The server is published only while no server is up.
+    /// The server answers with errors. It is published only while no server is up.
     Failing,
+    /// The server does not answer, or cannot be reached.
     Dead,
-    /// The operator has taken the server out.
+    /// The operator has taken the server out, or it has left.
     Excluded,
 }
 
@@ -93,6 +101,7 @@ impl Verdict {
         matches!(self, Self::Mismatch | Self::Failing)
     }
 
+    /// Whether the server answers some requests correctly, and fails others or answers them too late.
     pub fn fails_some_requests(self) -> bool {
         matches!(self, Self::Strained | Self::Slow | Self::Flaky)
     }

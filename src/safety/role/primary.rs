@@ -1,6 +1,7 @@
-//! Finds the stage of a primary, which says whether it may take writes now. It may not while a standby has newer data, or
-//! while a standby is being promoted. After a boot it first waits until its data has been inspected, and until it has
-//! *heard* its standbys: they have been alive since this process started, and their current tags have arrived.
+//! Finds the stage of a primary, which says whether it may take writes now. It may not while a standby has newer data,
+//! or while a standby is being promoted. After a boot it first waits until a child process has inspected whether its
+//! data is still there. It also waits until it has *heard* its standbys. A standby is heard once it has been seen alive
+//! by this process, and its current tags have arrived.
 
 use core::time::Duration;
 
@@ -19,11 +20,14 @@ const INSPECTION_MAX: Duration = Duration::from_secs(60);
 impl Role {
     /// Updates the state of a primary, and returns its stage.
     pub(super) fn update_primary(&mut self, facts: &RoleFacts<'_>) -> Stage {
+        // These apply only to a standby: its proof that it refuses writes, and the request for its promotion.
         self.saved.is_proven = false;
         self.saved.is_called = false;
+        // The data is inspected only if picored makes the copies.
         if facts.copying != Copying::Made {
             self.saved.data_check = DataCheck::Intact;
         }
+        // A standby has data that this primary lacks.
         if facts.others().any(|other| self.is_behind(&other.name, Position::read(other, facts.app))) {
             return Stage::Behind;
         }
@@ -34,6 +38,8 @@ impl Role {
             return stage;
         }
 
+        // The wait is over, and no server has newer data. So a new primary exchanges its provisional term for a real
+        // one.
         if self.term == Some(TERM_OF_NEW) {
             self.term = Some(FIRST_TERM);
             self.saved.term = FIRST_TERM;
@@ -62,11 +68,14 @@ impl Role {
         if !self.saved.is_waiting {
             return None;
         }
-        // The first server of a new cluster has the live site.
+        // This is a new primary that has met no other server. The first server of a new cluster is the one with the
+        // live site, so it gets the stage `New`, in which it may publish itself.
         if self.term == Some(TERM_OF_NEW) && !facts.others().any(is_heard) {
             return Some(Stage::New);
         }
 
+        // `is_joined`: every server that the configuration or the state file lists has been reached, or has failed.
+        // While a standby is unheard, `wait` decides by DNS lookups when to go on without it.
         let has_heard_all = facts.membership.is_joined()
             && facts.others().all(|other| is_heard(other) || !may_have_data(other, facts.app));
         let stage = if has_heard_all { None } else { self.wait.update(facts) };
@@ -86,6 +95,7 @@ impl Role {
         }
     }
 
+    /// Takes the result of the inspection of the primary's data.
     pub fn handle_inspection(&mut self, result: DataCheck) {
         if self.term.is_some() {
             self.saved.data_check = result;
@@ -100,6 +110,8 @@ impl Role {
     /// Takes the result of a DNS lookup of the site. `answer` lists the servers that the name points to, and is empty if
     /// the lookup does not show them.
     pub fn handle_look_up(&mut self, now: Instant, me: &str, answer: &[&str], membership: &Membership) {
+        // The name is `Taken` if it points to a server that this one has not heard, and not to this one. That may be a
+        // promoted standby.
         let is_missing = |name: &&str| !membership.member(name).is_some_and(is_heard);
         let result = if answer.is_empty() {
             NameStatus::Hidden
@@ -112,14 +124,17 @@ impl Role {
     }
 }
 
+/// Whether `member` runs, and this process has seen that itself, and not just read it in the state file.
 fn has_run_since_start(member: &Member) -> bool {
     member.state.is_running() && member.heard
 }
 
+/// Whether this process has seen `member` alive, and has its current tags.
 fn is_heard(member: &Member) -> bool {
     member.heard && member.knowledge() == Knowledge::Current
 }
 
+/// Whether `member` may be a standby of `app`: it has not left, and it has the app or its tags are not fully known.
 fn may_have_data(member: &Member, app: &str) -> bool {
     member.state != State::Left
         && (member.tags().has(Name::App(app)) || member.knowledge() != Knowledge::Current)

@@ -13,7 +13,8 @@ use crate::safety::ranking::position::{Position, Stage};
 const TICK: Duration = Duration::from_secs(300);
 
 impl Role {
-    /// Numbers a copy for a standby. Returns `None` unless this server is the primary, and has all of that standby's data.
+    /// Returns the serial for a new copy that `standby` is about to take. `position` says which data that standby has
+    /// now. Returns `None` if this server is not the working primary, or if the standby has newer data than it.
     pub fn export(&mut self, standby: &Rc<str>, position: Position<'_>, unix_secs: u64) -> Option<u64> {
         let is_primary =
             matches!(self.stage, Stage::Ready | Stage::Frozen) && self.term >= Some(position.term);
@@ -21,7 +22,8 @@ impl Role {
             return None;
         }
 
-        // `is_behind` lets a standby be ahead by one, so only a step of two shows a copy that the primary has forgotten.
+        // The serial rises by two. `is_behind` tolerates a standby that is ahead by one, so with a step of one, a
+        // primary that has forgotten its last copy would go unnoticed.
         let serial = self.last_serial() + 2;
         self.saved.served.retain(|(node, _)| node != standby);
         self.saved.served.push((standby.clone(), serial));
@@ -29,8 +31,9 @@ impl Role {
         Some(serial)
     }
 
-    /// If the operator copies the data, no copy raises the serial. The primary then counts it up by time, and the standbys
-    /// repeat it, so that a restored primary is still found to be behind.
+    /// Increments the serial every [`TICK`], if the operator copies the data and picored does not. No copy raises the
+    /// serial then. The standbys announce the last serial that they have seen, so a primary that is restored from a
+    /// snapshot is still found to be behind. The serial rises only while the state file can be written.
     pub(super) fn raise_serial_by_time(&mut self, facts: &RoleFacts<'_>) {
         if facts.copying != Copying::Made && facts.can_save && self.next_tick <= facts.now {
             self.saved.serial = self.last_serial() + 1;
@@ -40,17 +43,21 @@ impl Role {
 
     /// Whether the standby has data that this primary has lost, or has never given it.
     pub(super) fn is_behind(&self, standby: &str, position: Position<'_>) -> bool {
+        // If the primary's data was found to be mostly gone (`Emptied`), any standby with real data is ahead of it.
         let standby_has_data = position.term >= FIRST_TERM && !position.stage.lacks_data();
         if self.saved.data_check == DataCheck::Emptied && standby_has_data {
             return true;
         }
 
+        // `served` has the serial of the last copy that each standby has got.
         let served = self.saved.served.iter().find(|(node, _)| **node == *standby);
-        // A power cut may lose the last increment of the serial, so the standby may be ahead by one.
+        // A power cut may lose the last increment before it reaches the primary's disk, so the standby may be ahead by
+        // one.
         let known = served.map_or(0, |(_, serial)| *serial).max(self.saved.serial + 1);
         self.term == Some(position.term) && position.serial > known
     }
 
+    /// The highest serial that this primary has used, for a copy or by time.
     fn last_serial(&self) -> u64 {
         self.saved.served.iter().map(|(_, serial)| *serial).fold(self.saved.serial, u64::max)
     }

@@ -1,8 +1,9 @@
 //! Decides whether this server is the primary of an app. The server with the highest term is the primary, and it *resigns*
 //! when it sees a higher one. Only a promotion begins a new term.
 //!
-//! The configuration *names* a primary in the first entry of `prefer`. A standby is *called* when a change of `prefer`
-//! names it. For example, the operator puts fra1 first. fra1 is called, is promoted to a higher term, and par1 resigns.
+//! The configuration *names* a primary in the first entry of the setting `prefer`, which lists the servers in the order
+//! in which they should be published. A standby is *called* when a change of `prefer` names it. For example, the
+//! operator puts fra1 first. fra1 is called, is promoted to a higher term, and par1 resigns.
 
 use super::wait::StandbyWait;
 use super::{DataCheck, FIRST_TERM, Role, RoleFacts, SavedRole, TERM_OF_NEW};
@@ -11,15 +12,19 @@ use crate::safety::ranking::backup::Copying;
 use crate::safety::ranking::position::{self, Position, Stage};
 
 impl Role {
-    /// Applies the primary that the configuration names. Only a change of `prefer` asks for a promotion. An outdated file,
-    /// or the file of a new server, does not.
+    /// Applies the primary that the configuration names. Only a change of `prefer` asks for a promotion. A file that
+    /// has always named this server does not, because it may be outdated or belong to a new server.
     pub(super) fn follow_configuration(&mut self, &RoleFacts { me, named, .. }: &RoleFacts<'_>) {
         let saved = &mut self.saved;
+        // `saved.named` is the primary that the configuration named before. It is empty at the very first start.
         let has_changed = !saved.named.is_empty() && *saved.named != *named;
 
         if has_changed {
+            // A standby that is now named is called. A primary that is no longer named announces its successor in a
+            // tag.
             saved.is_called = named == me && self.term.is_none();
             saved.successor = if self.term.is_some() && named != me { named.into() } else { "".into() };
+            // A provisional primary simply gives up its term.
             if self.term == Some(TERM_OF_NEW) {
                 self.term = None;
             }
@@ -27,7 +32,8 @@ impl Role {
         if *saved.named != *named {
             saved.named = named.into();
         }
-        // A named server without any state begins as a provisional primary.
+        // A named server that has neither a term nor data begins as a *provisional* primary. Its term loses against any
+        // other, and it waits to hear from the other servers.
         if named == me && self.term.is_none() && saved.term == 0 {
             self.term = Some(TERM_OF_NEW);
             saved.is_waiting = true;
@@ -47,11 +53,14 @@ impl Role {
             return;
         }
 
+        // The rest applies only to a standby. A former primary stops announcing a successor once a later primary
+        // exists.
         let primary = facts.other_primary().map(|primary| Position::read(primary, facts.app));
         if primary.is_some_and(|primary| primary.term > self.saved.term) {
             self.saved.successor = "".into();
         }
-        // If this server's file has named it all along, the call comes from the old primary's tag.
+        // If this server's own file has named it from the start, it sees no change of `prefer`. It is then called when
+        // the primary announces it as its successor.
         self.saved.is_called |=
             facts.named == facts.me && primary.is_some_and(|primary| primary.successor == facts.me);
         // If picored makes the copies, the promotion waits until its child has made the last one.
@@ -60,8 +69,8 @@ impl Role {
         }
     }
 
-    /// Makes this server the primary. The new term is at least the Unix time, because a former primary and its term may
-    /// have been forgotten.
+    /// Makes this server the primary. The new term is higher than all known ones, and at least the Unix time. So it
+    /// also exceeds the term of a former primary that is no longer in the member list.
     pub fn promote(&mut self, membership: &Membership, app: &str, unix_secs: u64) {
         let term = position::highest_term(membership, app).saturating_add(1).max(unix_secs);
         let saved =
@@ -75,7 +84,8 @@ impl Role {
         if former_term >= Some(FIRST_TERM) && matches!(self.stage, Stage::Ready | Stage::Frozen) {
             self.saved.copied_at = unix_secs;
         }
-        // A server whose data is gone must not stand in for the new primary before it has a copy.
+        // A server whose data is gone must get no visitors before it has made a copy from the new primary. 0 means "no
+        // copy yet".
         if self.saved.data_check == DataCheck::Emptied {
             self.saved.copied_at = 0;
         }

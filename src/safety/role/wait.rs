@@ -1,4 +1,5 @@
-//! How long a primary waits, after a boot, for a standby that it cannot hear. It takes no writes meanwhile.
+//! How long a primary waits, after a boot, for an *unheard* standby, one from which no gossip has arrived since. It
+//! takes no writes meanwhile.
 //!
 //! A dead standby and a broken route look the same, and the standby may have been promoted. Both servers can still reach
 //! DNS. So the primary publishes itself once, as a *trial*, and then watches where the site's DNS name points. A promoted
@@ -10,21 +11,25 @@ use super::RoleFacts;
 use crate::safety::ranking::position::Stage;
 use crate::time::Instant;
 
-/// The wait before the first trial. After a provider's outage, the routes return within this time.
+/// The wait before the first trial. After an outage at a hosting provider, the routes between the servers return within
+/// this time, so no trial is needed.
 const FIRST_TRIAL_AFTER: Duration = Duration::from_secs(100);
-/// The time between two trials. It is longer than `WATCH_REST` in `delivery/job/dns_watch.rs`, so that a promoted standby
-/// reacts to each trial.
+/// The time between two trials. A promoted standby that has taken the name back pauses before it does so again
+/// (`WATCH_REST` in `delivery/job/dns_watch.rs`). This time is longer than that pause, so that the standby reacts to
+/// each trial.
 const TRIALS_APART: Duration = Duration::from_secs(15 * 60);
-/// How long no unheard server must have had the name before the wait ends. A promoted standby notices within 30 s that it
-/// has lost the name, and its DNS provider may take another minute.
+/// The wait ends once the name has not pointed to an unheard server for this long. A promoted standby notices within
+/// 30 s that it has lost the name, and its DNS provider may take another minute.
 const UNCONTESTED_FOR: Duration = Duration::from_secs(90);
 
+/// The state of the primary's wait.
 #[derive(Default)]
 pub struct StandbyWait {
     /// When the next trial is due. It is `None` until the first update.
     trial_at: Option<Instant>,
     /// A trial has published this server.
     has_tried: bool,
+    /// What the last lookup has shown.
     last_answer: Option<NameStatus>,
     /// When an unheard server last had the name, or may have had it.
     taken_at: Option<Instant>,
@@ -42,6 +47,7 @@ pub enum NameStatus {
 }
 
 impl StandbyWait {
+    /// Records what a DNS lookup of the site's name has shown.
     pub fn handle_look_up(&mut self, now: Instant, status: NameStatus) {
         self.last_answer = Some(status);
 
@@ -60,6 +66,7 @@ impl StandbyWait {
     pub fn update(&mut self, facts: &RoleFacts<'_>) -> Option<Stage> {
         let now = facts.now;
         let trial_at = self.trial_at.get_or_insert(now + FIRST_TRIAL_AFTER);
+        // A run that began after the trial became due has made that trial.
         let has_published = facts.published_at.is_some_and(|at| at >= *trial_at);
         if has_published {
             *trial_at = now + TRIALS_APART;
@@ -67,8 +74,8 @@ impl StandbyWait {
         }
 
         let is_uncontested = self.taken_at.is_none_or(|at| now.since(at) >= UNCONTESTED_FOR);
-        // A primary that may act and has a majority need not wait for `UNCONTESTED_FOR`. A hidden answer proves less than a
-        // free one, so it ends the wait only on a node that may act.
+        // A primary that may act and has a majority need not wait for `UNCONTESTED_FOR`. `Hidden` proves less than
+        // `Free`, so it ends the wait only if the safety rules, such as the quorum, let this node act.
         let is_over = match self.last_answer {
             None | Some(NameStatus::Taken) => false,
             Some(NameStatus::Free) => is_uncontested || (facts.may_act && facts.has_majority),

@@ -2,6 +2,8 @@
 //!
 //! An HTTPS request needs a child process. So a probe first makes a plain connection to the port, and requests the page
 //! only if that succeeds.
+//!
+//! A *probe* tests whether a witness or another node's app answers, and may need several connections.
 
 use std::collections::VecDeque;
 
@@ -17,19 +19,23 @@ pub enum ProbeStep {
     Abort { id: ProbeId },
 }
 
+/// A connection whose outcome the driver has not reported yet.
 pub(super) struct OpenConnection {
     pub(super) id: ProbeId,
     pub(super) kind: ConnectionKind,
 }
 
+/// The part that a connection plays in its probe.
 pub(super) enum ConnectionKind {
     /// The target is not HTTPS.
     Plain,
     /// A plain connection. If the port accepts it, this HTTPS request follows.
     BeforeHttps(Target),
+    /// The HTTPS request itself.
     Https,
 }
 
+/// The steps that wait for the driver, and the counter for the ids.
 #[derive(Default)]
 pub(super) struct Connections {
     steps: VecDeque<ProbeStep>,
@@ -47,6 +53,7 @@ impl Connections {
         }
     }
 
+    /// Tells the driver to open one connection to `target`, under a new id.
     pub(super) fn start(&mut self, target: Target, kind: ConnectionKind) -> OpenConnection {
         self.last_id = self.last_id.wrapping_add(1);
         self.steps.push_back(ProbeStep::Start { id: self.last_id, target });

@@ -1,6 +1,7 @@
-//! One endpoint that is probed again and again. Its entry alternates between waiting and a running probe, and keeps the
-//! results. The next probe is normally due one interval after the last one began. It comes sooner if a handler's run
-//! needs a fresh result, or if no connection could be started.
+//! One endpoint that is probed again and again: a witness, or an app at another node's public address. Its entry
+//! alternates between waiting and a running probe, and keeps the results. The next probe is normally due one interval
+//! after the last one began. It comes sooner if a handler's run needs a fresh result, or if no connection could be
+//! started.
 
 use core::time::Duration;
 
@@ -10,13 +11,17 @@ use super::running::{Continuation, RunningProbe};
 use super::wanted::{ProbeKey, Purpose, WantedProbe};
 use crate::time::Instant;
 
-/// How long a failed probe must have waited to count as timed out. A quicker failure delays no other site, so it is not
-/// shared with them.
+/// How long a failed probe must have waited to count as timed out.
+///
+/// When several sites on one port of a server time out, the port's other sites get that result too, to save their
+/// waiting (`ports.rs`). A quicker failure causes no such wait, so it is not shared.
 const TIMED_OUT_AFTER: Duration = Duration::from_secs(1);
 
 /// One endpoint, with its results so far and its next or running probe.
 pub(super) struct ProbeEntry {
+    /// What to probe, and how often.
     pub(super) wanted: WantedProbe,
+    /// The result of the last finished probe.
     pub(super) last: Option<LastProbe>,
     /// When the last answered probe ended.
     pub(super) answered_at: Option<Instant>,
@@ -34,7 +39,7 @@ pub(super) struct ProbeEntry {
     pub(super) shared_error: bool,
     /// The last probe got a page without the expected text.
     pub(super) lacked_text: bool,
-    /// The index of the first entry that differs from this one only in the app.
+    /// Identifies the entries for all sites on the same port of one server. It is the index of the first of them.
     pub(super) group: usize,
     phase: ProbePhase,
 }
@@ -70,27 +75,30 @@ impl ProbeEntry {
         }
     }
 
-    /// Takes a new interval and new healthy servers. A shorter interval counts from the last probe.
+    /// Takes the agent's new description of the same endpoint. The interval may have changed, and so may the healthy
+    /// servers with which an unexpected answer is compared. If the interval is shorter, the next probe is due that long
+    /// after the last one began.
     pub(super) fn renewed(mut self, wanted: WantedProbe) -> Self {
         if let (ProbePhase::Waiting { due_at }, Some(last)) = (&mut self.phase, self.last)
             && wanted.every < self.wanted.every
         {
             *due_at = (*due_at).min(last.began + wanted.every);
         }
-        // The old allocations stay if they can, so that the new ones leave no holes.
+        // An equal value is not replaced. Keeping the old allocations avoids fragmenting the heap.
         if self.wanted != wanted {
             self.wanted = wanted;
         }
         self
     }
 
+    /// Starts a probe.
     pub(super) fn start(&mut self, now: Instant, connections: &mut Connections) {
         let is_awaited = self.needed_since.is_some();
         self.phase = ProbePhase::Running(RunningProbe::start(now, &self.wanted, is_awaited, connections));
     }
 
-    /// Schedules a probe unless one began at or after `since`. A probe that another run waits for is never aborted, so
-    /// every request completes.
+    /// Makes sure that there is a probe that began at or after `since`, because a handler's run needs a result that
+    /// fresh.
     pub(super) fn request_fresh_result(
         &mut self,
         now: Instant,
@@ -98,10 +106,14 @@ impl ProbeEntry {
         connections: &mut Connections,
     ) {
         match &mut self.phase {
+            // The running probe is recent enough.
             ProbePhase::Running(probe) if probe.began >= since => probe.is_awaited = true,
+            // It is too old, but another run waits for it. It may finish, or frequent requests could keep any probe
+            // from finishing. A new one follows it.
             ProbePhase::Running(probe) if probe.is_awaited => {
                 self.needed_since = self.needed_since.max(Some(since))
             }
+            // It is too old and no run waits for it, so start again.
             ProbePhase::Running(probe) => {
                 connections.abort_all(&mut probe.open);
                 self.needed_since = Some(since);
@@ -115,7 +127,8 @@ impl ProbeEntry {
         }
     }
 
-    /// Continues a probe whose connections have ended or timed out. Asks the next healthy server, or ends the probe and
+    /// Continues a probe whose connections have ended or timed out. If the node has given an unexpected answer, this
+    /// asks the next healthy server for comparison. Otherwise, or after the last such server, it ends the probe and
     /// returns true.
     pub(super) fn compare_or_end(&mut self, now: Instant, connections: &mut Connections) -> bool {
         let ProbePhase::Running(probe) = &mut self.phase else { return false };
@@ -148,7 +161,8 @@ impl ProbeEntry {
         self.unsendable_at = Some(began);
         // An old answer stays valid. An old failure must not justify a removal.
         self.last = self.last.filter(|last| last.answered);
-        // An observer may lack a route for good, and nothing waits for its result.
+        // An observer's probes keep their usual interval. This node may never have a route to that address, and no run
+        // waits for the result. All other probes are retried soon.
         let pause = match self.wanted.key {
             ProbeKey::Node { purpose: Purpose::Observed | Purpose::OtherServers, .. } => self.wanted.every,
             _ => UNTRIED_RETRY,
@@ -161,6 +175,7 @@ impl ProbeEntry {
         let LastProbe { began, ended: now, answered } = result;
         self.has_timed_out = false;
         self.unsendable_at = None;
+        // If a run needs a newer probe than this one, the next is due at once.
         self.needed_since = self.needed_since.filter(|&since| since > began);
         let next = self.needed_since.unwrap_or((began + self.wanted.every).max(now));
         self.phase = ProbePhase::Waiting { due_at: next };

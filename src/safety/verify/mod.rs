@@ -35,9 +35,10 @@ pub use wanted::{ProbeKey, Purpose, WantedProbe};
 
 /// The interval between probes of a failed node.
 pub const VERIFY_EVERY: Duration = Duration::from_secs(30);
-/// The interval between probes that replace checks: of a node that cannot start its checks, and in an overload.
+/// The shorter interval for probes that stand in for a node's own checks. It applies to a node that cannot start its
+/// checks, and to a failed node while the site is overloaded.
 pub const UNTRIED_EVERY: Duration = Duration::from_secs(10);
-/// The most healthy servers that an answer is compared with.
+/// The maximum number of healthy servers with which an unexpected answer is compared.
 pub const HEALTHY_PEERS_MAX: usize = 3;
 /// The time limit for one connection.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,12 +56,14 @@ pub struct EndpointProbes {
 impl EndpointProbes {
     /// Replaces the list of endpoints. Unchanged ones keep their results. Of two with one key, the first counts.
     pub fn want(&mut self, now: Instant, wanted: Vec<WantedProbe>) {
+        // A long list gets a `long_buffer`, whose memory goes back to the system when it is dropped.
         let entries = if wanted.len() > VERIFY_TRIES_MAX { long_buffer() } else { Vec::new() };
         let mut old_entries = VecDeque::from(core::mem::replace(&mut self.entries, entries));
         for mut new in wanted {
             // Each entry is inserted at its place, because a stable sort would take a second buffer.
             let Err(place) = self.search(&new.key) else { continue };
-            // A name in `join` may stand for a whole cluster.
+            // Limit the addresses of one endpoint. A missing server may be known only by a host name in the setting
+            // `join`, and that name may resolve to all servers of a cluster.
             if new.targets.len() > VERIFY_TRIES_MAX {
                 new.targets = new.targets[..VERIFY_TRIES_MAX].to_vec().into();
             }
@@ -98,10 +101,13 @@ impl EndpointProbes {
         let Some(probe) = self.entries[index].running_mut() else { return false };
 
         let has_ended = match probe.handle_outcome(now, id, outcome, &mut self.connections) {
+            // The port is open, and the probe goes on with its HTTPS request.
             Progress::HttpsRequested => return false,
+            // The probe's other connections may still bring an answer.
             Progress::OthersOpen => false,
             Progress::AllEnded => self.compare_or_end(now, index),
             Progress::Serves => {
+                // `true`: the endpoint has answered.
                 self.entries[index].end(now, true, &mut self.connections);
                 self.share_answer_of_suspect(index);
                 true
@@ -133,8 +139,8 @@ impl EndpointProbes {
         self.entries.iter().filter_map(ProbeEntry::timeout_at).chain(next_start).min()
     }
 
-    /// Continues a probe whose connections have ended or timed out. Asks the next healthy server, or ends the probe and
-    /// returns true.
+    /// Continues a probe whose connections have ended or timed out. Asks the next healthy server for comparison, or
+    /// ends the probe and returns true. A timeout may then count for the other sites on the same port too.
     fn compare_or_end(&mut self, now: Instant, index: usize) -> bool {
         let has_ended = self.entries[index].compare_or_end(now, &mut self.connections);
         if has_ended {
@@ -143,8 +149,10 @@ impl EndpointProbes {
         has_ended
     }
 
-    /// Copies the answer of a suspect to its [`Purpose::Failed`] entry if that has an older result. The safety rules read
-    /// that entry.
+    /// Passes on the answer that the entry at `index` has just got, if that entry probes a suspect.
+    ///
+    /// The same app on the same node may have a second entry, with [`Purpose::Failed`], which decides whether a failed
+    /// node stays in DNS. If that entry's result is older, this answer replaces it.
     fn share_answer_of_suspect(&mut self, index: usize) {
         let ProbeEntry { wanted, last: Some(answer), .. } = &self.entries[index] else { return };
         let ProbeKey::Node { app, node, purpose: Purpose::Alarm | Purpose::Suspect(_) } = &wanted.key else {

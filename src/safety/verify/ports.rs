@@ -1,6 +1,6 @@
-//! Groups the sites on one port of a server, so that a dead server with many sites does not take long to probe. The sites
-//! of a group are probed a few at a time. If all of those time out, the others share that result. For example, 40 sites
-//! on a dead server's port 443 all fail after one timeout of 5 s, and not after ten.
+//! Groups the sites on one port of a server, so that a dead server with many sites does not take long to probe. The
+//! sites of a group are probed a few at a time. If all of those time out, the others share that result. For example, 40
+//! sites on a dead server's port 443 all fail after one timeout of 5 s, and not after ten timeouts in a row.
 
 use super::EndpointProbes;
 use super::entry::{LastProbe, ProbeEntry};
@@ -10,7 +10,8 @@ use crate::time::Instant;
 pub(super) const SITES_AT_ONCE: usize = 4;
 
 impl EndpointProbes {
-    /// Puts the entries that differ only in the app into one group, and lets them share their lists of targets.
+    /// Puts the entries that probe the same node at the same addresses and ports, for the same purpose, into one group.
+    /// A group is known by the index of its first entry.
     pub(super) fn group_by_port(&mut self) {
         let mut first_of_each_group: Vec<usize> = Vec::new();
         for index in 0..self.entries.len() {
@@ -25,6 +26,8 @@ impl EndpointProbes {
 
             let group = first.unwrap_or(index);
             self.entries[index].group = group;
+            // To save memory, the entry shares equal lists of addresses with the first of its group. This is skipped if
+            // it is the first.
             if let Ok([first, entry]) = self.entries.get_disjoint_mut([group, index]) {
                 entry.wanted.share_lists(&first.wanted);
             }
@@ -34,6 +37,7 @@ impl EndpointProbes {
     /// Call this when the probe at `index` has ended. If its whole port seems dead, the due probes of the other sites on
     /// that port fail too.
     pub(super) fn share_timeout(&mut self, now: Instant, index: usize) {
+        // Go on only if that probe has timed out.
         let ProbeEntry { has_timed_out: true, last: Some(LastProbe { began, .. }), group, .. } =
             self.entries[index]
         else {
@@ -66,6 +70,8 @@ impl EndpointProbes {
 fn can_share_result(site: &ProbeEntry, began: Instant, now: Instant) -> bool {
     let is_due_or_running = site.due_at().is_none_or(|due_at| due_at <= now);
     let has_newer_result = site.last.is_some_and(|last| last.began >= began);
+    // The probe began before the site had to be probed at all, or before the time from which a handler's run needs a
+    // result.
     let needs_newer_result = site.wanted.since > began || site.needed_since > Some(began);
 
     is_due_or_running && !has_newer_result && !needs_newer_result

@@ -1,5 +1,8 @@
 //! Decides which of the due probes start. They start in the order in which they became due, within two limits: a few sites
 //! on one port of a server at a time, and [`VERIFY_TRIES_MAX`] connections in all.
+//!
+//! A *probe* tests whether a witness or another node's app answers. Each endpoint has an entry, and the entries for the
+//! sites on one port of a server form a `group`.
 
 use super::EndpointProbes;
 use super::ports::SITES_AT_ONCE;
@@ -12,6 +15,7 @@ pub(super) struct QueuePlace {
     pub(super) due_at: Instant,
     /// A site whose last probe has timed out lets the others go first.
     has_timed_out: bool,
+    /// The entry's index.
     index: usize,
 }
 
@@ -46,7 +50,8 @@ impl EndpointProbes {
         places.min()
     }
 
-    /// Whether the probe's connections fit. A single probe always fits.
+    /// Whether the probe's connections, one for each of its addresses, fit the limit. If no other is open, they always
+    /// do.
     fn has_room_for(&self, index: usize) -> bool {
         let needed = self.entries[index].wanted.targets.len();
         let open: usize = self.entries.iter().map(|entry| entry.open_connections().len()).sum();

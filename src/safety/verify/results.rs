@@ -1,5 +1,7 @@
 //! The questions that the safety rules ask about the probes' results. Nothing here changes a probe. An endpoint that is not
 //! being probed has no result.
+//!
+//! A *probe* tests whether a witness, or an app at another node's public address, answers.
 
 use std::rc::Rc;
 
@@ -9,7 +11,8 @@ use super::wanted::{ProbeKey, Purpose};
 use crate::time::Instant;
 
 impl EndpointProbes {
-    /// Returns the last result. A failure is discarded if the probe could not be repeated.
+    /// Returns the last result. If that was a failure, and this machine could not even start the next probe, there is
+    /// none. An outdated failure must not justify a removal.
     pub fn last(&self, key: &ProbeKey) -> Option<LastProbe> {
         self.entry(key).and_then(|entry| entry.last)
     }
@@ -39,6 +42,7 @@ impl EndpointProbes {
         self.entry(key).and_then(|entry| entry.unsendable_at)
     }
 
+    /// Whether the endpoint is being probed.
     pub fn is_wanted(&self, key: &ProbeKey) -> bool {
         self.entry(key).is_some()
     }
@@ -53,12 +57,14 @@ impl EndpointProbes {
         self.witnesses().filter(|entry| entry.answered_at >= Some(since)).count()
     }
 
-    /// Counts the witnesses that have no current result.
+    /// Counts the witnesses that have no result yet, or whose last probe could not be started.
     pub fn witnesses_untried(&self) -> usize {
         self.witnesses().filter(|entry| entry.unsendable_at.is_some() || entry.last.is_none()).count()
     }
 
-    /// When the probe began that brought the answering [`ProbeKey::PairWitness`] endpoints to `needed`.
+    /// In a cluster of two, the witnesses are probed separately while the other server is suspected. Returns the time
+    /// by which `needed` of them had answered, or `None` if fewer have. Each counts from the start of its first
+    /// answered probe.
     pub fn pair_witnessed_at(&self, needed: usize) -> Option<Instant> {
         let witnesses =
             self.entries.iter().filter(|entry| matches!(entry.wanted.key, ProbeKey::PairWitness(_)));

@@ -9,11 +9,14 @@ use super::wanted::WantedProbe;
 use crate::check::attempt::Outcome;
 use crate::time::Instant;
 
+/// A probe that is under way.
 pub(super) struct RunningProbe {
     pub(super) began: Instant,
     /// When the open connections time out.
     pub(super) timeout_at: Instant,
+    /// The connections that have no outcome yet.
     pub(super) open: Vec<OpenConnection>,
+    /// The answers so far.
     pub(super) comparison: Comparison,
     /// The number of connections that could be started. Some addresses may always be unreachable from here, such as IPv6
     /// ones. The probe has no result only if this is zero.
@@ -41,6 +44,7 @@ pub(super) enum Continuation {
 }
 
 impl RunningProbe {
+    /// Opens one connection to each address of the endpoint.
     pub(super) fn start(
         now: Instant,
         wanted: &WantedProbe,
@@ -74,6 +78,7 @@ impl RunningProbe {
         };
 
         let serves = match self.open.remove(position).kind {
+            // An HTTPS probe first makes a plain connection. That has succeeded, so the request itself follows.
             ConnectionKind::BeforeHttps(target) if outcome.passed() => {
                 self.open.push(connections.start(target, ConnectionKind::Https));
                 self.timeout_at = now + PROBE_TIMEOUT;
@@ -81,6 +86,7 @@ impl RunningProbe {
             }
             ConnectionKind::Https => self.comparison.handle_https(outcome),
             ConnectionKind::Plain | ConnectionKind::BeforeHttps(_) => {
+                // This machine could not even start a connection to the probed node.
                 if self.comparison.is_asking_node() && !outcome.was_tried() {
                     self.connections_made = self.connections_made.saturating_sub(1);
                 }
@@ -104,6 +110,8 @@ impl RunningProbe {
         wanted: &WantedProbe,
         connections: &mut Connections,
     ) -> Continuation {
+        // An HTTPS request that is still open has timed out at an open port. That is compared like an unexpected
+        // answer.
         if self.has_open_https_request() {
             let serves = self.comparison.handle_no_https_reply();
             if serves {

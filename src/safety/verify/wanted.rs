@@ -13,15 +13,17 @@ use crate::time::Instant;
 #[derive(Clone, Debug, PartialEq)]
 pub struct WantedProbe {
     pub key: ProbeKey,
-    /// When the need arose. A different value discards earlier results.
+    /// When the reason for probing arose, such as the node's failure. If this changes, the earlier results are
+    /// discarded.
     pub since: Instant,
     /// One answering target is enough. Without targets the probe has no result.
     pub targets: Rc<[Target]>,
     /// The same endpoint on up to [`super::HEALTHY_PEERS_MAX`] healthy servers. A wrong answer is compared with theirs.
     pub healthy_peers: Rc<[Target]>,
-    /// If set, `targets` and `healthy_peers` are bare ports, and all get this request. Storing it in each target would take
-    /// 2 KB per site.
+    /// The request that all addresses get. If it is set, `targets` and `healthy_peers` have only addresses and ports.
+    /// Storing the request in each of them would take 2 KB per site.
     pub request: Option<Rc<Verify>>,
+    /// The interval between two probes.
     pub every: Duration,
 }
 
@@ -30,7 +32,8 @@ pub struct WantedProbe {
 pub enum ProbeKey {
     /// An index into the configured witnesses.
     Witness(usize),
-    /// An index into the witnesses, for the deadtime rule's probes while it watches the other node of a pair.
+    /// An index into the configured witnesses too. These separate probes run in a cluster of two while the other server
+    /// is suspected, to show that this node's own network works.
     PairWitness(usize),
     /// The public endpoint of an app on another node. Each purpose has its own probe and result.
     Node { app: Box<str>, node: Rc<str>, purpose: Purpose },
@@ -43,13 +46,15 @@ pub enum Purpose {
     Failed,
     /// One of the deadtime rule's overlapping probes of a suspect. The number tells them apart.
     Suspect(u32),
-    /// The node is suspected. The alarm about its failure says whether its site still serves.
+    /// The node is suspected. The probe is made so that the alarm about its failure can say whether its site still
+    /// serves.
     Alarm,
-    /// The outside rule's regular probe.
+    /// This node is one of the server's observers, and regularly tests whether visitors can reach it.
     Observed,
     /// The observed node does not answer. This probe shows whether other servers do.
     OtherServers,
-    /// One of this node's own addresses has left its interfaces.
+    /// One of this node's own published addresses is no longer on any of its network interfaces. The probe shows
+    /// whether the app still answers there.
     AbsentAddress,
     /// A failed node seems to have left one of its addresses.
     OldAddress,
@@ -60,13 +65,14 @@ impl ProbeKey {
         Self::Node { app: app.into(), node: node.clone(), purpose }
     }
 
+    /// Whether this is a [`Purpose::Failed`] probe of `app`.
     pub(super) fn is_failed_node_of(&self, app: &str) -> bool {
         matches!(self, Self::Node { app: own_app, purpose: Purpose::Failed, .. } if **own_app == *app)
     }
 }
 
 impl WantedProbe {
-    /// What to ask at `target`, which is one of `targets` or `healthy_peers`.
+    /// Returns `target`, which is one of `targets` or `healthy_peers`, with `request` filled in.
     pub(super) fn with_request(&self, target: &Target) -> Target {
         match (&self.request, target.addr()) {
             (Some(request), Some(addr)) => request.target(addr.ip()),

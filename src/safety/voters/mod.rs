@@ -32,6 +32,7 @@ pub const STABLE: Duration = Duration::from_secs(60);
 /// healthy nodes each see only half of their voters.
 pub const STABLE_GROWING: Duration = Duration::from_secs(30);
 
+/// This node's list of voters, and what it needs to keep that list current.
 #[derive(Debug, Default)]
 pub struct Voters {
     /// The nodes that have a vote. It is `None` until the first stable majority, and all expected or known nodes vote until
@@ -39,11 +40,13 @@ pub struct Voters {
     voters: Option<Names>,
     /// The nodes that were ever seen alive.
     seen: Names,
-    /// The nodes that left or were forgotten while `voters` was `None`.
+    /// The nodes that left, or were removed from the member list, while `voters` was `None`. They do not vote, even if
+    /// the configuration still names them.
     dropped: Names,
     /// The live nodes.
     alive: Names,
-    /// When `alive` last changed, or its unsuspected nodes became a majority. It is `None` without such a majority.
+    /// Since when the same nodes have been alive, and those that are not suspected have been a majority. It is `None`
+    /// without such a majority.
     stable_since: Option<Instant>,
     /// When the voters change next, if nothing else happens.
     next_change_at: Option<Instant>,
@@ -65,7 +68,8 @@ packed! {
 impl Voters {
     /// Updates the voters and counts the votes.
     pub fn update(&mut self, now: Instant, view: &View<'_>) -> Votes {
-        // This node keeps its vote when it leaves, because the next process restores this list.
+        // Members that have left lose their votes. This node keeps its own when it leaves, because the next process
+        // restores this list.
         for left in view.members.iter().filter(|member| member.left && **member.name != *view.me) {
             self.drop(left.name);
         }
@@ -106,11 +110,12 @@ impl Voters {
     /// Whether the live nodes replace the voters now.
     fn is_change_due(&self, now: Instant, wait: Duration, view: &View<'_>) -> bool {
         let is_stable = self.stable_since.is_some_and(|since| now.since(since) >= wait);
+        // The first list of voters is not made while a handler's very first run still waits for the expected servers.
         let may_change = self.voters.is_some() || view.first_run_done;
         is_stable && may_change && self.voters.as_ref() != Some(&self.alive)
     }
 
-    /// Updates the list of live nodes. They all count as seen, and none as dropped.
+    /// Updates the list of live nodes. Each of them is added to `seen`, and removed from `dropped`.
     fn update_alive(&mut self, view: &View<'_>) {
         debug_assert!(view.members.is_sorted_by_key(|member| member.name));
         let alive = view.members.iter().filter(|member| member.alive).map(|member| member.name);
@@ -131,14 +136,17 @@ impl Voters {
         }
     }
 
-    /// Passes a failed member's vote to its successor at the same address. Returns when the next transfer is due.
+    /// Passes a failed member's vote to a live member that has had the same address for [`STABLE`], as after a server
+    /// was renamed. Returns when the next transfer is due.
     ///
-    /// Without this, renaming both servers of a pair would lose the majority forever. An existing voter inherits
-    /// nothing, or two nodes that advertise one address by mistake would each become the only voter.
+    /// Without this, renaming both servers of a pair would lose the majority forever. A member that already votes
+    /// inherits nothing. Otherwise two nodes that advertise one address by mistake would each take the other's vote,
+    /// and become the only voter.
     fn transfer_votes(&mut self, now: Instant, view: &View<'_>) -> Option<Instant> {
         let mut next_transfer = None;
         for &Voter { name: old, replaced_by, .. } in view.members {
             let Some((new, since)) = replaced_by else { continue };
+            // Whether a node has a vote, or `None` while there is no list of voters yet.
             let votes = |name| self.voters.as_ref().map(|voters| has(voters, name));
             // Nothing passes to this node or to a voter, or from a member that has no vote.
             if **new == *view.me || votes(new) == Some(true) || votes(old) == Some(false) {
@@ -157,7 +165,8 @@ impl Voters {
         next_transfer
     }
 
-    /// Keeps only possible voters and published nodes in `seen`, so that short-lived names do not accumulate.
+    /// Removes the names from `seen` that no longer matter, so that short-lived names do not accumulate. A name stays
+    /// if it is a member, a voter, in the configuration, or published.
     fn forget_unknown(&mut self, view: &View<'_>) {
         let votes = |name: &str| self.voters.as_ref().is_some_and(|voters| has(voters, name));
         let is_expected = |name: &str| view.expected.iter().any(|expected| **expected == *name);
@@ -187,7 +196,8 @@ impl Voters {
         }
     }
 
-    /// Restarts the wait for a stable majority. What a node saw during a stall or a failed self-check is unreliable.
+    /// Restarts the wait for a stable majority. Call it after this node has stalled or shown another fault of its own,
+    /// because what it saw meanwhile is unreliable.
     pub fn reset_stability(&mut self, now: Instant) {
         self.stable_since = self.stable_since.map(|_| now);
     }

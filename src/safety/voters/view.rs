@@ -10,13 +10,15 @@ pub struct View<'a> {
     pub me: &'a str,
     /// Sorted by name.
     pub members: &'a [Voter<'a>],
-    /// The nodes that the configuration expects: its `members`, and its `join` entries other than this node.
+    /// The nodes that the configuration expects: the names in the setting `members`, and the entries of the setting
+    /// `join` other than this node.
     pub expected: &'a [Box<str>],
-    /// False while a handler's very first run still waits for the expected servers. Until it is true, the initial voters
-    /// are not replaced, so a server that has never been seen keeps its vote.
+    /// False while a handler's very first run still waits for the expected servers. Until it is true, all expected or
+    /// known nodes keep their votes, even one that has never been seen.
     pub first_run_done: bool,
-    /// Whether a node has a published address. Such a node stays in the list of nodes that were seen alive, because the
-    /// stranger rule removes only the addresses of those.
+    /// Whether a node has a published address. The list of voters also remembers which nodes were ever seen alive, and
+    /// keeps a published node in that memory. Otherwise its address could not be removed, because a node does not
+    /// remove servers that it has never seen.
     pub is_published: &'a dyn Fn(&str) -> bool,
 }
 
@@ -28,6 +30,7 @@ pub struct Voter<'a> {
     pub alive: bool,
     pub suspect: bool,
     pub left: bool,
-    /// A live member at this failed member's address, and since when both have been in these states.
+    /// Set if this member has failed, and a live member has the same address, as after a rename. It has that member's
+    /// name, and the time since which the one has been failed and the other alive.
     pub replaced_by: Option<(&'a Rc<str>, Instant)>,
 }

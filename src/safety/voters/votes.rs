@@ -8,25 +8,28 @@ use super::name_list::has;
 /// The result of a count of the voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Votes {
+    /// How many of the voters are alive, including the suspected ones.
     pub alive: usize,
     /// How many of the live voters are suspected.
     pub suspects: usize,
+    /// The number of voters.
     pub voters: usize,
     /// The voters that are not alive, including `join` entries that were never reached. Sorted.
     pub missing: Vec<Rc<str>>,
-    /// The addresses in `missing` whose servers are also listed there by name. Such a server has two votes until it
-    /// answers, which errs on the safe side. Reports count it once.
+    /// The entries of `missing` that are only the address of a server which `missing` also has by name. Such a server
+    /// has two votes until it answers, which only makes a majority harder to reach. Reports count it once. This list is
+    /// empty unless all missing servers are of that kind, and have never joined.
     pub doubles: Vec<Rc<str>>,
-    /// A voter that was never seen alive.
+    /// The name of a voter that was never seen alive, if there is one.
     pub never_seen: Option<Rc<str>>,
-    /// The voter with the lowest name was once seen alive and is now missing.
+    /// The voter whose name sorts first was once seen alive and is now missing. That breaks the tie between two halves.
     pub lowest_name_missing: bool,
 }
 
 impl Votes {
-    /// Whether this node may take its own addresses out of DNS (`withdraw_self`) after it has lost the quorum. A minority
-    /// may, because the rest may have a majority. Of two halves only the one without the lowest name may, or together they
-    /// would empty the records.
+    /// Whether this node may take its own addresses out of DNS (`withdraw_self`) after it has lost the quorum. A
+    /// minority may, because the rest may have a majority. If two halves both did so, DNS would be empty. So only the
+    /// half that lacks the voter whose name sorts first may.
     pub fn may_withdraw(&self) -> bool {
         !self.is_half() || self.lowest_name_missing
     }
@@ -35,8 +38,9 @@ impl Votes {
         self.alive * 2 > self.voters
     }
 
-    /// Whether the live voters are a majority even without the suspects. A node that is cut off sees its peers fail one by
-    /// one. The last ones, still only suspected, must not give it a majority to remove the first.
+    /// Whether the live voters are a majority even without the suspects. A node that is cut off sees its peers fail one
+    /// by one. When the first has failed, the others are still only suspected. They must not give it the majority with
+    /// which it would remove that first peer from DNS.
     pub fn has_unsuspected_majority(&self) -> bool {
         (self.alive - self.suspects.min(self.alive)) * 2 > self.voters
     }
@@ -45,7 +49,7 @@ impl Votes {
         self.alive * 2 == self.voters
     }
 
-    /// The number of voters for a report.
+    /// The number of voters for a report, in which a server with two votes counts once.
     pub fn servers(&self) -> usize {
         self.voters - self.doubles.len()
     }
