@@ -8,6 +8,8 @@ pub fn encode(bytes: &[u8]) -> String {
     for chunk in bytes.chunks(3) {
         let byte = |i: usize| u32::from(chunk.get(i).copied().unwrap_or(0));
         let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
+        // Three bytes give four characters of six bits each. A last chunk of N bytes fills N + 1 of them, and `=` pads
+        // the rest.
         for i in 0..4 {
             let sextet = (bits >> (18 - 6 * i)) & 63;
             out.push(if i <= chunk.len() { ALPHABET[sextet as usize] as char } else { '=' });
@@ -21,6 +23,7 @@ pub fn encode(bytes: &[u8]) -> String {
 pub fn decode(text: &str) -> Option<Vec<u8>> {
     let unpadded = text.trim_end_matches('=');
     let padding = text.len() - unpadded.len();
+    // The lowest `count` bits of `bits` have been read, and are not in `out` yet.
     let (mut out, mut bits, mut count) = (Vec::with_capacity(text.len() / 4 * 3), 0u32, 0u32);
     for byte in unpadded.bytes() {
         let sextet = ALPHABET.iter().position(|&letter| letter == byte)?;

@@ -13,23 +13,23 @@ use super::Error;
 pub use key::Key;
 pub use ring::{KeyError, KeyRing};
 
-/// Version byte and nonce, before the ciphertext.
+/// The length of the version byte and the nonce, which come before the ciphertext.
 pub(super) const HEAD: usize = 1 + 12;
-/// The tag after the ciphertext.
+/// The length of the authentication tag, which follows the ciphertext.
 const TAG: usize = 16;
 /// The bytes that encryption version 1 adds.
 const OVERHEAD: usize = HEAD + TAG;
-/// AES's block: version 0 pads to it (PKCS#7, 1 to 16 bytes).
+/// AES's block size. Version 0 pads the plaintext to a multiple of it, with 1 to 16 bytes (PKCS#7).
 const BLOCK: usize = 16;
 
 impl KeyRing {
-    /// Bytes that encryption adds (version 1): 29, or 0 without keys.
+    /// The number of bytes that encryption adds to a message: 29, or 0 if there are no keys.
     pub fn overhead(&self) -> usize {
         if self.is_empty() { 0 } else { OVERHEAD }
     }
 
-    /// Appends version, nonce, ciphertext and tag of `plain` to `out`. Needs at least one key; appends
-    /// nothing without one. `plain` must not be empty: old peers crash on that.
+    /// Encrypts `plain` with the first key, and appends the sealed message to `out`. The ring must have a key. `plain`
+    /// must not be empty, because old Serf agents crash on that.
     pub fn seal(&self, nonce: [u8; 12], aad: &[u8], plain: &[u8], out: &mut Vec<u8>) {
         let start = out.len();
         out.extend_from_slice(&[0; HEAD]);
@@ -37,7 +37,9 @@ impl KeyRing {
         self.seal_in_place(nonce, aad, out, start);
     }
 
-    /// Like [`KeyRing::seal`], of `out[start + HEAD..]`; the first [`HEAD`] bytes are filled in.
+    /// Like [`KeyRing::seal`], for a plaintext that is in `out` already. At `start`, the caller has left [`HEAD`] bytes
+    /// free, and the plaintext follows up to the end. This fills in those bytes, encrypts the plaintext, and appends
+    /// the tag.
     pub(super) fn seal_in_place(&self, nonce: [u8; 12], aad: &[u8], out: &mut Vec<u8>, start: usize) {
         let Some(key) = self.keys.first() else {
             debug_assert!(false, "sealing needs a key");
@@ -50,10 +52,11 @@ impl KeyRing {
         out.extend_from_slice(&tag);
     }
 
-    /// Decrypts in place; tries the keys in order. Returns the plaintext, a part of `sealed`, never empty.
+    /// Decrypts a sealed message in place, with the first key that fits. Returns the plaintext, which is a part of
+    /// `sealed` and never empty.
     ///
-    /// [`Error::NotAuthentic`]: no key fits, or it was never encrypted (no possible length, no known version).
-    /// [`Error::Malformed`]: authentic, but badly padded or empty.
+    /// It fails with [`Error::NotAuthentic`] if no key fits, or if the length or the version shows that the message was
+    /// never encrypted. It fails with [`Error::Malformed`] if the message is authentic, but badly padded or empty.
     pub fn open<'p>(&self, aad: &[u8], sealed: &'p mut [u8]) -> Result<&'p mut [u8], Error> {
         let (&mut version, rest) = sealed.split_first_mut().ok_or(Error::NotAuthentic)?;
         let (nonce, rest) = rest.split_first_chunk_mut::<12>().ok_or(Error::NotAuthentic)?;
@@ -75,8 +78,10 @@ impl KeyRing {
     }
 }
 
-/// Returns the length of `text` without PKCS#7 padding. The version byte is not authenticated, so every padding
-/// byte is checked. memberlist checks none and can panic.
+/// Returns the length of `text` without its PKCS#7 padding, in which each byte has the padding's length.
+///
+/// Every padding byte is checked. The version byte is not authenticated, so an attacker could make an unpadded message
+/// look like a padded one. memberlist checks none, and can panic.
 fn unpadded(text: &[u8]) -> Result<usize, Error> {
     let padding = usize::from(*text.last().ok_or(Error::Malformed)?);
     let len = text.len().checked_sub(padding).ok_or(Error::Malformed)?;

@@ -11,11 +11,11 @@ pub enum Error {
     Malformed,
     /// A message type, algorithm or version that is not known here.
     Unsupported(u8),
-    /// More wrappers, or deeper msgpack, than any real peer sends.
+    /// The packet has more levels of compression or bundling, or more compressed parts, than any real peer sends.
     TooDeep,
-    /// Larger than the limit, before or after decompression.
+    /// The input is larger than the limit, before or after decompression.
     TooLong,
-    /// The cluster label is missing or different.
+    /// The *label*, a text before each message that keeps clusters apart, is missing or differs from ours.
     WrongLabel,
     /// None of our keys decrypts it, or only one side uses encryption.
     NotAuthentic,
@@ -24,7 +24,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The kinds that are counted and shown by `status -v`, in the order of [`Error::kind`].
+    /// The names under which `status -v` shows the counts of errors, in the order of [`Error::kind`].
     pub const KINDS: [&'static str; 8] = [
         "truncated",
         "malformed",
@@ -36,7 +36,7 @@ impl Error {
         "bad-checksum",
     ];
 
-    /// Index into [`Error::KINDS`].
+    /// The position of this error's name in [`Error::KINDS`].
     pub fn kind(self) -> usize {
         match self {
             Self::Truncated => 0,

@@ -1,6 +1,8 @@
-//! The compress message: `{Algo: 0, Buf: LZW}`.
+//! Reads and writes memberlist's *compress message*, which wraps another message. It is a type byte and a MessagePack
+//! map: `Algo` is 0, and `Buf` has the inner message, compressed with LZW. To *deflate* is to compress, and to
+//! *inflate* is to decompress.
 //!
-//! Encoder and decoder hold up to tens of KiB each; they live only as long as one call.
+//! The encoder and the decoder each need up to tens of KiB, so they exist only during one call.
 
 mod encoder;
 
@@ -13,7 +15,7 @@ use super::structs::{Value, go_struct};
 use super::{COMPRESSED, Error};
 pub use encoder::deflate;
 
-/// Go's `compress/lzw` with LSB order; the only algorithm there is.
+/// The number of the only algorithm that memberlist has: Go's `compress/lzw`, with the least significant bit first.
 const ALGO_LZW: u8 = 0;
 /// The size of the pieces in which output is produced, so that a decompression bomb is noticed early, and nothing is
 /// allocated by a declared size.
@@ -37,7 +39,7 @@ pub fn read_map<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], Error> {
 pub enum Input<'a> {
     /// The bytes are in a buffer of their own.
     Apart(&'a [u8]),
-    /// A range of bytes that are already in the output buffer.
+    /// The bytes are in this range of the output buffer, as when one compress message was inside another.
     Within(Range<usize>),
 }
 
@@ -54,10 +56,15 @@ pub fn inflate(input: Input<'_>, out: &mut Vec<u8>, limit: usize) -> Result<(), 
     result
 }
 
+/// Does the work of [`inflate`], one [`PIECE`] at a time. After an error, `out` may have a part of the result.
 fn inflate_onto(input: &Input<'_>, out: &mut Vec<u8>, limit: usize) -> Result<(), Error> {
+    // The symbols of the uncompressed data have 8 bits.
     let mut decoder = decode::Decoder::new(BitOrder::Lsb, 8);
+    // `consumed` counts the input bytes that were read, and `idle` the rounds in a row that have made no progress.
     let (mut consumed, mut idle) = (0, 0);
     loop {
+        // Make room for one more piece, within the limit. `held` is what the buffer has so far, and `space` is the new
+        // room.
         let end = out.len();
         out.resize(end.saturating_add(PIECE).min(limit).max(end), 0);
         let (held, space) = out.split_at_mut(end);
@@ -78,8 +85,8 @@ fn inflate_onto(input: &Input<'_>, out: &mut Vec<u8>, limit: usize) -> Result<()
         idle = if step.consumed_in + step.consumed_out == 0 { idle + 1 } else { 0 };
         match step.status {
             Ok(LzwStatus::Done) => return Ok(()),
-            // A second idle round ends the loop, in case the decoder never reports an end.
             Ok(LzwStatus::NoProgress) => return Err(Error::Truncated),
+            // A second idle round ends the loop, in case the decoder never reports an end.
             Ok(LzwStatus::Ok) if idle > 1 => return Err(Error::Truncated),
             Ok(LzwStatus::Ok) => {}
             Err(_) => return Err(Error::Malformed),

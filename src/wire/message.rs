@@ -20,7 +20,7 @@ pub enum Message<'a> {
     Ack(Ack<'a>),
     /// The target of an indirect ping did not answer.
     Nack {
-        /// The requester's number.
+        /// The `seq` of the indirect ping.
         seq: u32,
     },
     /// A member failed a probe.
@@ -29,14 +29,14 @@ pub enum Message<'a> {
     Dead(Claim<'a>),
     /// Announces a member's address, metadata and incarnation.
     Alive(Alive<'a>),
-    /// An application's message.
+    /// A message of the layer above memberlist, which is Serf. It is only bytes here.
     User(&'a [u8]),
 }
 
 go_struct! {
     /// See [`Message::Ack`].
     pub struct Ack<'a> {
-        /// Set by memberlist's ping delegate. Serf puts a network coordinate here.
+        /// Extra data of the layer above memberlist. Serf puts its estimate of the node's position in the network here.
         pub payload as "Payload": &'a [u8],
         pub seq as "SeqNo": u32,
     }
@@ -47,7 +47,9 @@ go_struct! {
     pub struct Claim<'a> {
         /// The member that makes the claim.
         pub from as "From": &'a str,
+        /// The incarnation of `node` that the claim is about.
         pub incarnation as "Incarnation": u32,
+        /// The member that is claimed to be suspect or dead.
         pub node as "Node": &'a str,
     }
 }
@@ -55,13 +57,14 @@ go_struct! {
 go_struct! {
     /// See [`Message::Alive`].
     pub struct Alive<'a> {
-        /// As received: 4 or 16 bytes, compared as bytes.
+        /// The member's IP address in 4 or 16 bytes, just as it was received.
         pub addr as "Addr": &'a [u8],
         pub incarnation as "Incarnation": u32,
         pub meta as "Meta": &'a [u8],
+        /// The member's name.
         pub node as "Node": &'a str,
         pub port as "Port": u16,
-        /// Six bytes; empty from very old peers.
+        /// The member's protocol versions, a [`Vsn`]. Very old peers send none.
         pub vsn as "Vsn": &'a [u8] where checked_vsn,
     }
 }
@@ -79,6 +82,7 @@ impl<'a> Message<'a> {
             PING => Self::Ping(Ping::read(&mut reader)?),
             INDIRECT_PING => Self::IndirectPing(IndirectPing::read(&mut reader)?),
             ACK => Self::Ack(Ack::read(&mut reader)?),
+            // A nack has the same form as an ack without a payload.
             NACK => Self::Nack { seq: Ack::read(&mut reader)?.seq },
             SUSPECT => Self::Suspect(Claim::read(&mut reader)?),
             DEAD => Self::Dead(Claim::read(&mut reader)?),
@@ -88,6 +92,7 @@ impl<'a> Message<'a> {
         })
     }
 
+    /// The message as [`Self::encode`] writes it.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.encode(&mut bytes);
@@ -116,7 +121,8 @@ impl<'a> Message<'a> {
     }
 }
 
-/// Returns six bytes or none. A vector of 1 to 5 bytes is malformed, because forwarding it would crash old peers.
+/// Checks a member's protocol versions, and returns their six bytes, or none if there are none. Further bytes are
+/// dropped. One to five bytes are malformed, because gossiping them on would crash old peers.
 pub(super) fn checked_vsn(vsn: &[u8]) -> Result<&[u8], Error> {
     if vsn.is_empty() { Ok(vsn) } else { vsn.get(..6).ok_or(Error::Malformed) }
 }

@@ -25,7 +25,7 @@ pub use error::Error;
 pub use message::{Ack, Alive, Claim, Message, Vsn};
 pub use ping::{IndirectPing, Ping, Source};
 
-// Type bytes.
+// The type bytes. `message.rs` and `stream/message.rs` describe the messages, and `packet.rs` the wrappers around them.
 const PING: u8 = 0;
 const INDIRECT_PING: u8 = 1;
 const ACK: u8 = 2;
@@ -40,6 +40,7 @@ const ENCRYPTED: u8 = 10;
 const NACK: u8 = 11;
 const CRC: u8 = 12;
 const ERROR: u8 = 13;
-/// picored's own type. memberlist counts up from 0 and otherwise only uses 244.
+/// The type of picored's own messages over TCP. It cannot collide with memberlist's types, which count up from 0, apart
+/// from 244.
 const RECORDS: u8 = 200;
 const LABEL: u8 = 244;

@@ -1,9 +1,12 @@
-//! Reads memberlist's dialect of MessagePack: the old raw type for strings and bytes, structs as maps with sorted keys, and
-//! nil for empty values. `msgpack/writer.rs` writes it, and `msgpack/skip.rs` skips unknown values.
+//! Reads memberlist's dialect of MessagePack. `msgpack/writer.rs` writes it, and `msgpack/skip.rs` skips unknown
+//! values.
 //!
-//! Each value begins with a *marker*, a byte that gives its type. Only the markers come from `rmp`. Its readers and
-//! writers do not know the old raw type, and their errors make it awkward to distinguish an incomplete stream from a
-//! malformed one.
+//! The dialect follows the old specification, in which one type, *raw*, serves for both strings and bytes. A struct is
+//! a map with sorted keys, and an empty value may be nil.
+//!
+//! Each value begins with a *marker*, a byte that gives its type. A *fixint* or *fixstr* has a small number or length
+//! in the marker itself. Only the markers come from the crate `rmp`. Its readers and writers do not know the raw type,
+//! and their errors make it awkward to tell an incomplete stream from a malformed one.
 
 mod skip;
 mod writer;
@@ -12,15 +15,18 @@ use super::Error;
 use rmp::Marker;
 pub use writer::{write_array, write_bool, write_bytes, write_map, write_str, write_uint};
 
+/// The marker of a fixstr of 0 bytes.
 const FIXSTR_EMPTY: u8 = 0xA0;
+/// The marker of a fixstr of 31 bytes.
 const FIXSTR_LONGEST: u8 = 0xBF;
 
 /// Reads values from the front of a byte slice. It borrows from the slice, never allocates, and checks every
 /// length.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
+    /// The bytes that have not been read yet.
     rest: &'a [u8],
-    /// The remaining budget of map entries and skipped values.
+    /// How many more map entries and skipped values may be read. See [`Reader::with_limit`].
     values: usize,
 }
 
@@ -82,7 +88,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads a nil if that is what comes next.
+    /// Reads a nil if that is what comes next, and returns whether it did.
     pub fn nil(&mut self) -> bool {
         self.rest.first() == Some(&Marker::Null.to_u8()) && self.take(1).is_ok()
     }
@@ -125,9 +131,10 @@ impl<'a> Reader<'a> {
         core::str::from_utf8(self.raw()?).map_err(|_| Error::Malformed)
     }
 
-    /// Reads bytes from raw, `str8` or `bin`; nil is empty. An array of positive fixints is accepted too:
-    /// each is encoded as its own value, so the bytes can be borrowed. Other arrays are refused. Go accepts
-    /// them, but no peer sends them.
+    /// Reads bytes from raw, `str8` or `bin`; nil is empty.
+    ///
+    /// An array of numbers below 128 is accepted too. Each of those is encoded as one byte with that value, so the
+    /// array's content can be borrowed as it is. Other arrays are refused. Go accepts them, but no peer sends them.
     pub fn bytes(&mut self) -> Result<&'a [u8], Error> {
         if !matches!(self.clone().marker()?, Marker::FixArray(_) | Marker::Array16 | Marker::Array32) {
             return self.raw();
@@ -139,7 +146,8 @@ impl<'a> Reader<'a> {
 
     /// Like [`Reader::str`], but accepts any bytes.
     pub fn raw(&mut self) -> Result<&'a [u8], Error> {
-        // Nearly all tags are fixstr, and reading them is most of a large cluster's work.
+        // A shortcut for speed. Nearly all names and values of the members' tags are fixstr, and reading them is most
+        // of the work in a large cluster.
         if let [marker @ FIXSTR_EMPTY..=FIXSTR_LONGEST, rest @ ..] = self.rest {
             let len = (*marker - FIXSTR_EMPTY) as usize;
             if len <= rest.len() {

@@ -13,16 +13,18 @@ use super::{Error, LABEL};
 pub use builder::Builder;
 pub use reader::open;
 
-/// Type byte and checksum of the CRC header.
+/// The length of the CRC header: a type byte and the checksum.
 const CRC_HEAD: usize = 1 + 4;
 
 /// The settings of the layers around every packet and stream.
 #[derive(Clone, Default)]
 pub struct Envelope {
-    /// memberlist's cluster label; empty: none. At most 255 bytes.
+    /// The cluster's label, of at most 255 bytes. It is empty if the cluster has none.
     pub label: Box<[u8]>,
+    /// The keys for encryption. If there are none, nothing is encrypted.
     pub keys: KeyRing,
-    /// Packets of this size or more are compressed if that makes them shorter. `usize::MAX`: never.
+    /// The size in bytes from which a packet is compressed, if that makes it shorter. `usize::MAX` turns compression
+    /// off.
     pub compress_from: usize,
     /// Whether streams are compressed.
     pub compress_streams: bool,

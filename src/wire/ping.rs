@@ -25,8 +25,9 @@ pub struct IndirectPing<'a> {
     pub seq: u32,
     /// The target's address, 4 or 16 bytes.
     pub target: &'a [u8],
+    /// The target's port.
     pub port: u16,
-    /// Whether a nack is wanted.
+    /// Whether the sender wants a *nack*, a reply which says that the target has not answered.
     pub nack: bool,
     pub source: Source<'a>,
 }
@@ -34,9 +35,10 @@ pub struct IndirectPing<'a> {
 /// The sender that a ping names. Old peers leave all fields empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Source<'a> {
-    /// 0, 4 or 16 bytes.
+    /// The sender's IP address in 4 or 16 bytes, or empty.
     pub addr: &'a [u8],
     pub port: u16,
+    /// The sender's name.
     pub node: &'a str,
 }
 
@@ -55,6 +57,7 @@ impl<'a> Value<'a> for Ping<'a> {
     }
 
     fn write(&self, out: &mut Vec<u8>) {
+        // The map has two fixed entries, and those of the source.
         msgpack::write_map(out, 2 + self.source.fields());
         field(out, "Node", self.node);
         field(out, "SeqNo", self.seq);
@@ -80,6 +83,7 @@ impl<'a> Value<'a> for IndirectPing<'a> {
     }
 
     fn write(&self, out: &mut Vec<u8>) {
+        // The map has five fixed entries, and those of the source.
         msgpack::write_map(out, 5 + self.source.fields());
         field(out, "Nack", self.nack);
         field(out, "Node", self.node);
@@ -91,6 +95,7 @@ impl<'a> Value<'a> for IndirectPing<'a> {
 }
 
 impl<'a> Source<'a> {
+    /// Reads the value if `key` names one of the source's fields, and returns whether it does.
     fn read_field(&mut self, key: &[u8], value: &mut Reader<'a>) -> Result<bool, Error> {
         match key {
             b"SourceAddr" => self.addr = value.bytes()?,
@@ -106,6 +111,7 @@ impl<'a> Source<'a> {
         usize::from(!self.addr.is_empty()) + usize::from(!self.node.is_empty()) + usize::from(self.port != 0)
     }
 
+    /// Appends the fields that are set.
     fn write_fields(&self, out: &mut Vec<u8>) {
         if !self.addr.is_empty() {
             field(out, "SourceAddr", self.addr);

@@ -27,15 +27,16 @@ const USER_EVENT: u8 = 3;
 const QUERY: u8 = 4;
 const RELAY: u8 = 9;
 
-/// The flag of a query that wants an acknowledgement, and of the response that is one.
+/// A bit in `Flags`. In a query, it asks the receivers for an acknowledgement. In a response, it marks that
+/// acknowledgement.
 const FLAG_ACK: u32 = 1;
 
 /// A Serf message in a memberlist user message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SerfMessage<'a> {
-    /// A leave intent. `prune` asks receivers to erase the member.
+    /// The intent that `node` leaves. `prune` asks the receivers to drop it from their member lists at once.
     Leave { ltime: u64, node: &'a str, prune: bool },
-    /// A join intent.
+    /// The intent that `node` joins.
     Join { ltime: u64, node: &'a str },
     /// An event, as sent by `serf event`.
     UserEvent(UserEvent<'a>),
@@ -59,6 +60,7 @@ impl<'a> SerfMessage<'a> {
             RELAY => return Relay::read(reader).map(Self::Relay),
             _ => return Ok(Self::Other(kind)),
         }
+        // Only the two intents are left, which have nearly the same fields.
         let (mut ltime, mut node, mut prune) = (0, "", false);
         reader.fields(&mut |key, value| {
             match key {
@@ -72,8 +74,8 @@ impl<'a> SerfMessage<'a> {
         Ok(if kind == LEAVE { Self::Leave { ltime, node, prune } } else { Self::Join { ltime, node } })
     }
 
-    /// Appends an intent as the payload of a user message. Other variants append nothing; they are forwarded
-    /// verbatim.
+    /// Appends an intent as the payload of a user message. The other variants append nothing, because picored only
+    /// passes on the bytes that it has received for them.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let (kind, ltime, node, prune) = match *self {
             Self::Leave { ltime, node, prune } => (LEAVE, ltime, node, Some(prune)),

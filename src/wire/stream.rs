@@ -18,10 +18,11 @@ pub use message::{
 };
 pub use reader::{Reader, StreamError};
 
-/// Type byte and length of an encrypted frame; both are authenticated.
+/// The length of an encrypted frame's header: a type byte, and four bytes for the length of the rest.
 const FRAME_HEAD: usize = 1 + 4;
 
-/// Compresses, encrypts and labels an encoded message. Only the `opener` of a connection sends the label header.
+/// Compresses, encrypts and labels an encoded message. `opener` says that this side has opened the connection, because
+/// only that side sends the label.
 ///
 /// Never reuse `nonce` with the same key. As in memberlist, compression applies even if it saves nothing. An empty
 /// `body` yields no bytes.
@@ -46,12 +47,14 @@ pub fn seal(envelope: &Envelope, opener: bool, nonce: [u8; 12], body: &[u8]) -> 
     let length = body.len() + envelope.keys.overhead();
     let aad = &frame_aad(length, envelope.label());
     out.reserve_exact(FRAME_HEAD + length);
+    // The frame's header is also the beginning of `aad`.
     out.extend_from_slice(&aad[..FRAME_HEAD]);
     envelope.keys.seal(nonce, aad, body, &mut out);
     out
 }
 
-/// Builds the additional authenticated data. In both directions it is the frame header and the label.
+/// The *additional authenticated data* of a frame, which encryption protects from changes but does not hide. It is the
+/// frame's header and the label. That is so in both directions, although only one side sends the label.
 fn frame_aad(length: usize, label: &[u8]) -> Vec<u8> {
     [&[ENCRYPTED][..], &(length as u32).to_be_bytes(), label].concat()
 }

@@ -1,4 +1,6 @@
-//! Go's structs, and the types of their fields, in MessagePack.
+//! Reads and writes the structs of memberlist and Serf, which are Go programs. On the wire, a struct is a MessagePack
+//! map from the fields' Go names to their values. `go_struct!` declares such a struct, and [`Value`] is what its
+//! fields' types implement.
 
 use super::Error;
 use super::msgpack::{self, Reader};
@@ -22,8 +24,11 @@ pub trait Value<'a>: Sized {
 
 /// Declares a struct that is a [`Value`]. List the fields in the order of their keys, because Go writes them so.
 ///
-/// A missing field keeps its default. `where check` passes a field through a function. If that fails, reading fails,
-/// and writing takes the default.
+/// A field is written as `pub seq as "SeqNo": u32,`, with its key on the wire in quotes. A field that is missing on the wire keeps
+/// its default.
+///
+/// A field may end with `where FUNCTION`. Its value is then passed through that function, both when it is read and when it is
+/// written. If the function fails, a read fails too, and a write uses the type's default instead.
 macro_rules! go_struct {
     (
         $(#[$meta:meta])*
@@ -70,7 +75,8 @@ pub fn field<'a>(out: &mut Vec<u8>, key: &str, value: impl Value<'a>) {
     value.write(out);
 }
 
-/// Reads a struct, and returns the one field that matters.
+/// Reads a struct, and returns only its field `name`, which `read` reads. If the field is missing, the result is the
+/// default.
 pub fn read_field<'a, T: Default>(
     reader: &mut Reader<'a>,
     name: &str,
@@ -87,6 +93,7 @@ pub fn read_field<'a, T: Default>(
     Ok(found)
 }
 
+// An optional field of bytes. `None` leaves the field out of the map.
 impl<'a> Value<'a> for Option<&'a [u8]> {
     fn read(reader: &mut Reader<'a>) -> Result<Self, Error> {
         reader.bytes().map(Some)
@@ -101,7 +108,8 @@ impl<'a> Value<'a> for Option<&'a [u8]> {
     }
 }
 
-/// Makes plain types values, each with a method of [`Reader`] and a function of [`msgpack`].
+/// Implements [`Value`] for plain types. Each line names a type, the method of [`Reader`] that reads it, and the
+/// function of [`msgpack`] that writes it.
 macro_rules! values {
     ($($type:ty: $read:ident, $write:ident;)+) => {$(
         impl<'a> Value<'a> for $type {

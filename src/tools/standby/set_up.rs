@@ -3,8 +3,8 @@
 //! Once picored runs with the new configuration file, [`authorize`] lets the other servers log in here, and [`catch_up`] makes the
 //! first copy. [`remove`] takes back all that the copy has set up.
 //!
-//! `site.copying()` is `Made` if picored copies the data, and `Unknown` if it knows nothing about the copy. In the daemon's `Role`,
-//! `has_writes` means that the primary takes writes, and `is_called` that `prefer` asks for this server's promotion.
+//! `site.copying()` is `Made` if picored copies the data, `Watched` if the operator does and a program reports the
+//! copy's age, and `Unknown` if picored knows nothing about the copy.
 
 use core::time::Duration;
 use std::path::Path;
@@ -20,10 +20,11 @@ use crate::control::Role;
 use crate::safety::ranking::backup::Copying;
 use crate::tools::host::sandbox;
 
-/// The longest wait for the daemon to settle, and to hear from the primary.
+/// The longest wait for a daemon that has just started to learn the cluster (to *settle*), and to hear from the
+/// primary.
 const SETTLE_WAIT_MAX: Duration = Duration::from_secs(30);
-/// The name of the systemd drop-in that widens the sandbox. The shipped unit keeps picored from writing to /home and /usr,
-/// and from setting a folder's set-group-ID bit.
+/// The name of the systemd drop-in that gives picored's service the rights that the copy needs. Without it, the shipped
+/// unit keeps picored from writing to /home and /usr, and from setting a folder's set-group-ID bit.
 const DROP_IN: &str = "copy.conf";
 const DROP_IN_TEXT: &str =
     "# picored has written this, because the copy of the data must keep its owners and modes.
@@ -34,8 +35,11 @@ RestrictSUIDSGID=no
 CapabilityBoundingSet=CAP_FSETID
 ";
 
-/// Lets the other servers copy from this one if an app needs that, and otherwise removes their access. Standbys do so too,
-/// because every server may become the primary. Returns a line for the operator if `authorized_keys` has changed.
+/// Lets the other servers copy from this one if an app needs that, and otherwise removes their access. A standby grants
+/// that access too, because every server may become the primary.
+///
+/// `path` is the configuration file, and `program` is picored's own path. Both go into the command that the key may
+/// run. Returns a line for the operator if `authorized_keys` has changed.
 pub fn authorize(config: &Config, path: &Path, program: &str) -> Result<Option<&'static str>, String> {
     let is_needed = StandbyApp::all(config, path).any(|site| site.copying() == Copying::Made);
     let keys = if is_needed { SshKey::all(config)? } else { Vec::new() };
@@ -56,8 +60,10 @@ pub fn authorize(config: &Config, path: &Path, program: &str) -> Result<Option<&
     }))
 }
 
-/// Makes the first copy of each site, and any promotion that the file asks for. Returns the failures.
+/// Makes the first copy of each site, and any promotion that the configuration file at `path` asks for. Returns the
+/// failures.
 pub fn catch_up(config: &Config, path: &Path, say: Say<'_>) -> Vec<String> {
+    // The files that are created meanwhile are private to their owner.
     let umask = rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
     let mut failures = Vec::new();
     for site in StandbyApp::all(config, path).filter(|site| site.copying() != Copying::Unknown) {
@@ -67,29 +73,33 @@ pub fn catch_up(config: &Config, path: &Path, say: Say<'_>) -> Vec<String> {
     failures
 }
 
+/// Copies one site's data from its primary, or promotes this server if the configuration asks for that.
 fn catch_up_site(site: &StandbyApp<'_>, say: Say<'_>) -> Result<(), String> {
     let Some(role) = settled_role(site) else { return Ok(()) };
     let is_primary = role.primary.as_deref() == Some(site.node());
-    if !role.has_writes && !role.is_called && !is_primary {
-        return Ok(()); // There is no working primary to copy from.
+    let (primary_takes_writes, is_promotion_wanted) = (role.has_writes, role.is_called);
+    if !primary_takes_writes && !is_promotion_wanted && !is_primary {
+        return Ok(()); // This standby has no working primary to copy from, and is not to be promoted.
     }
 
     match record::lock(site).and_then(|_lock| follow_primary(site, CopyCaller::Operator, say)) {
+        // Each `lack` is something that this standby would miss as the primary, such as a user.
         Ok(lacks) => {
             for lack in lacks {
                 say(&format!("WARNING: this standby could not take over fully: {lack}"));
             }
             Ok(())
         }
-        Err(why) if role.is_called => {
+        Err(why) if is_promotion_wanted => {
             Err(format!("{} was not promoted for {}: {why}", site.node(), site.app))
         }
         Err(why) => Err(format!("the data of {} was not copied: {why}", site.app)),
     }
 }
 
-/// Waits until the daemon has settled and knows of a primary or a copy, but at most for [`SETTLE_WAIT_MAX`]. Returns `None` if this
-/// server is still the only member, or if the daemon does not answer.
+/// Asks the daemon for this server's role in the site. It waits until the daemon has settled and the role is
+/// informative, but at most for [`SETTLE_WAIT_MAX`]. Returns `None` if this server is still the only member, or if the
+/// daemon does not answer.
 fn settled_role(site: &StandbyApp<'_>) -> Option<Role> {
     let began = Instant::now();
     loop {
@@ -98,6 +108,8 @@ fn settled_role(site: &StandbyApp<'_>) -> Option<Role> {
         if is_alone {
             return None;
         }
+        // The role is informative once the primary takes writes (`has_writes`), this server is to be promoted
+        // (`is_called`), or this server has a copy already (`age_secs`).
         let is_known = role.as_ref().is_some_and(|role| {
             role.has_settled && (role.has_writes || role.is_called || role.age_secs.is_some())
         });
@@ -110,6 +122,8 @@ fn settled_role(site: &StandbyApp<'_>) -> Option<Role> {
 
 /// Removes the key and the working files of the copy, for the uninstaller. Returns the text to print.
 pub(super) fn remove() -> Result<String, String> {
+    // An empty list of keys removes picored's lines. The paths of the program and the configuration are then not
+    // needed.
     key::authorize(&[], "", "")?;
     remove_working_files();
     Ok(if Path::new(FOLDER).exists() {
@@ -119,7 +133,8 @@ pub(super) fn remove() -> Result<String, String> {
     })
 }
 
-/// Removes the working files of the copy and its drop-in. The saves stay, because they may be the only copy of some writes.
+/// Removes the working files of the copy, and its drop-in. Each app's folder `saved` stays unless it is empty. It has
+/// the data that copies have replaced, and some writes may exist nowhere else.
 fn remove_working_files() {
     let apps = Path::new(FOLDER).join("apps");
     for app in fs::read_dir(&apps).into_iter().flatten().flatten().map(|entry| entry.path()) {

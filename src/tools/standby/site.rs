@@ -1,4 +1,7 @@
-//! An app with read-only standbys, as this server's file describes it.
+//! An app with read-only standbys, as this server's configuration describes it, and the folders in which the copy
+//! works.
+//!
+//! An *entry* is one folder or database in the app's setting `copy`.
 
 use std::path::{Path, PathBuf};
 
@@ -16,14 +19,18 @@ pub type Say<'a> = &'a dyn Fn(&str);
 
 /// An app with read-only standbys that this server serves.
 pub struct StandbyApp<'a> {
+    /// The app's name.
     pub app: &'a str,
+    /// The app's settings for the safety rules, which include those for the standbys and the copy.
     pub policy: &'a AppPolicy,
+    /// This server's whole configuration.
     pub config: &'a Config,
     /// The path of the configuration file.
     pub path: &'a Path,
 }
 
 impl<'a> StandbyApp<'a> {
+    /// The apps that have read-only standbys, and that this server serves. `config` was read from `path`.
     pub fn all(config: &'a Config, path: &'a Path) -> impl Iterator<Item = Self> {
         let apps = config
             .agent
@@ -49,7 +56,8 @@ impl<'a> StandbyApp<'a> {
         self.policy.copied().iter().filter_map(|entry| Some((&**entry, Data::parse(entry)?))).collect()
     }
 
-    /// The folder with this app's record, dumps and saves.
+    /// The folder with this app's working files: the record of the last copy, the dumps of its databases, and the data
+    /// that copies have replaced.
     pub fn folder(&self) -> PathBuf {
         folder_of(self.app)
     }
@@ -59,6 +67,7 @@ impl<'a> StandbyApp<'a> {
         self.folder().join("dumps").join(file_name(entry))
     }
 
+    /// A client that asks the local daemon about this app.
     pub fn daemon(&self) -> DaemonClient<'a> {
         DaemonClient { socket: Path::new(&*self.config.control), app: self.app }
     }
@@ -69,6 +78,7 @@ pub fn file_name(entry: &str) -> String {
     Vec::from_iter(entry.split(['/', ':']).filter(|word| !word.is_empty())).join("+")
 }
 
+/// See [`StandbyApp::folder`].
 fn folder_of(app: &str) -> PathBuf {
     Path::new(FOLDER).join("apps").join(app)
 }

@@ -5,9 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Data that has lost no more than this many files or rows has not shrunk, however little is left.
+/// The number of files or rows that data may lose without counting as shrunk, even if that is most of it.
 pub const SHRINK_MARGIN: u64 = 10;
-/// The most births that describe an entry. See [`DataState::births`].
+/// The longest list in [`DataState::births`].
 pub const BIRTHS_MAX: usize = 16;
 
 /// A description of the data of one entry of `copy`, which is a folder or a database.
@@ -16,6 +16,7 @@ pub const BIRTHS_MAX: usize = 16;
 pub struct DataState {
     /// A hash that changes with the data.
     pub digest: String,
+    /// The size of the data.
     pub bytes: u64,
     /// The number of files or rows.
     #[serde(rename = "weight")]
@@ -27,16 +28,18 @@ pub struct DataState {
 
     /// Why the entry cannot be read. The other fields are then empty.
     pub trouble: Option<String>,
-    /// The births of the oldest tables, or of a folder's oldest children. A *birth*, such as a time of creation,
-    /// tells a table or a file from a later one of the same name. So data that was created anew has none of its earlier
-    /// births.
+    /// The births of the oldest tables, or of the oldest files and folders directly in a folder.
+    ///
+    /// A *birth* is a value such as the time of creation, which changes if a table or a file is deleted and created
+    /// again under the same name. So data that was created anew has none of its earlier births.
     pub births: Vec<String>,
     /// The database server and its release series, such as `PostgreSQL 15`.
     pub version: Option<String>,
+    /// Who may use the folder or the SQLite file.
     pub rights: Rights,
     /// The mounted file systems that a folder is on, or has inside it.
     pub volumes: Vec<Volume>,
-    /// The links in a folder whose targets no entry of `copy` has.
+    /// The symbolic links in a folder that lead to something that is not copied.
     pub outward_links: Vec<OutwardLink>,
 }
 
@@ -44,13 +47,16 @@ pub struct DataState {
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rights {
-    /// Set if a container writes to the folder or file. Its owners are then numbers, whatever the host calls them.
+    /// Set if a container writes to the folder or file. Its owners are then identified by their numeric IDs, because
+    /// the host's names for those IDs mean nothing in the container.
     pub is_in_container: bool,
-    /// The names of the owners, without root.
+    /// The names of the users who own files there, without root.
     pub users: Vec<String>,
+    /// The names of the groups that own files there.
     pub groups: Vec<String>,
     /// The owners who can write there.
     pub writers: Vec<String>,
+    /// Set if a file has an access control list.
     pub has_acls: bool,
     /// Set if a file has an extended attribute in the namespace `user`.
     pub has_attributes: bool,
@@ -60,7 +66,8 @@ pub struct Rights {
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Volume {
     pub mount_point: String,
-    /// The birth of the volume's root, which tells it from another volume at the same place.
+    /// The birth (see [`DataState::births`]) of the volume's top folder. It changes if another volume is mounted at the
+    /// same place.
     pub birth: Option<String>,
 }
 
@@ -74,7 +81,8 @@ pub struct OutwardLink {
     pub leads_to_folder: bool,
 }
 
-/// Whether data with the births `now` was created after the data with the births `before`, and has taken its place.
+/// Whether the data was deleted and created anew. That is so if none of the births that it had `before` is among those
+/// that it has `now`.
 pub fn is_recreated(before: &[String], now: &[String]) -> bool {
     !before.is_empty() && before.iter().all(|birth| !now.contains(birth))
 }

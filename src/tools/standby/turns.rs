@@ -1,7 +1,8 @@
 //! When a standby copies during a release. A copy brings the primary's schema, which must fit the code that runs here.
 //!
-//! The primary has its turn first. Its standbys make no routine copy while it migrates, because they then serve the readers
-//! with the old code. Each standby copies in its own turn instead, just before the command (`release/`).
+//! The primary has its turn first, and migrates its database in it. Meanwhile the standbys serve the readers with the
+//! old code, which may not work with the new schema. So they make no routine copy then. Each standby copies in its own
+//! turn instead, just before the command (`release/`).
 //!
 //! The *command* is what `maint run` executes in a turn, such as a script that installs the code and migrates the database.
 //! `CopyState` is about the site's code, and not about the copy of its data. `role.has_writes` means that the primary takes
@@ -19,28 +20,34 @@ use crate::tags::Name;
 
 /// What a standby does about one app's data before the command of its turn.
 pub enum BeforeCommand {
+    /// The standby copies the app's data from the primary.
     Copy { app: String },
+    /// The standby makes no copy, for the reason `why`.
     Skip { app: String, why: String },
 }
 
 /// Why a standby makes no routine copy now.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Pause {
-    /// The primary runs the command of its turn, or that has failed. Its schema may be too new, or half migrated.
+    /// The primary runs the command of its turn, or that command has failed. Its schema may be too new, or half
+    /// migrated.
     PrimaryInTurn,
     /// A copy would undo the migration of a release that the primary has not had yet.
     PrimaryLacksRelease,
-    /// This server's own turn makes the copy, and its command may change the schema.
+    /// This server is in its own turn. The turn makes a copy itself, and its command may then change the schema.
     OwnTurn,
 }
 
 /// What a standby knows about itself and its primary.
 struct ReleaseFacts {
+    /// What the local daemon knows about the primary, and about this standby's last copy.
     role: Role,
     is_primary_running: bool,
+    /// The stage of the primary's turn, if it has one for this app.
     primary_turn: Option<Stage>,
     /// How the primary's code compares with that of the other servers.
     primary_code: CopyState,
+    /// The stage of this server's turn, if it has one for this app.
     own_turn: Option<Stage>,
 }
 
@@ -75,6 +82,7 @@ impl ReleaseFacts {
         let primary =
             members.iter().find(|member| !member.is_self && role.primary.as_ref() == Some(&member.name))?;
 
+        // This tag says how the primary's code compares with the others. It is absent while that code is current.
         let code = primary.tags.get(&Name::Copy(site.app).to_string());
         Some(Self {
             role,
@@ -87,11 +95,12 @@ impl ReleaseFacts {
 
     /// Says why the routine copy pauses now, if it does.
     ///
-    /// A pause has no limit while the primary takes no writes. Otherwise it ends once [`MISSING_MAX_SECS`] of writes are
-    /// missing here.
+    /// While the primary takes no writes, this standby misses nothing, so a pause may last for any time. While the
+    /// primary takes writes, a pause ends once the last copy lacks [`MISSING_MAX_SECS`] of them.
     fn pause(&self) -> Option<Pause> {
         let role = &self.role;
-        if role.age_secs.is_none() || role.is_called {
+        let is_first_copy = role.age_secs.is_none();
+        if is_first_copy || role.is_called {
             return None; // The first copy and a promotion must not wait.
         }
         if !role.has_writes && self.primary_turn.is_some() {
@@ -104,8 +113,10 @@ impl ReleaseFacts {
         if role.has_writes && role.missing_secs >= MISSING_MAX_SECS {
             return None;
         }
+        // `Differs` means that a release is on its way to the primary. A standby can have that release earlier, because one
+        // that needs repair gets its turn before the primary.
         if self.primary_code == CopyState::Differs {
-            return Some(Pause::PrimaryLacksRelease); // A standby that needed repair has had its turn first.
+            return Some(Pause::PrimaryLacksRelease);
         }
         match self.own_turn {
             Some(Stage::Working | Stage::Checking) => Some(Pause::OwnTurn),
@@ -113,6 +124,7 @@ impl ReleaseFacts {
         }
     }
 
+    /// The reason why this standby's turn makes no copy before its command, if there is one.
     fn why_turn_skips(&self) -> Option<&'static str> {
         if !self.is_primary_running {
             return Some("the primary is down");
@@ -127,13 +139,16 @@ impl ReleaseFacts {
 
 /// The stage of the member's turn, if it has one that includes this app.
 fn turn_of(member: &Member, app: &str) -> Option<Stage> {
+    // The tag of a turn has the form `STAGE:APPS`.
     let (stage, apps) = member.tags.get(&Name::Run.to_string())?.split_once(':')?;
     let turn = TurnTag { stage: Stage::parse(stage)?, apps };
     turn.has_app(app).then_some(turn.stage)
 }
 
-/// The seconds of missing writes that end a pause. Together with the minute until the next copy, this stays below the five
-/// minutes that block a promotion.
+/// For how long the primary may take writes that this standby lacks, before a pause ends.
+///
+/// A standby that lacks five minutes of writes cannot be promoted without `--force` or a new copy. The next copy may
+/// begin a minute after the pause has ended, and that is still in time.
 const MISSING_MAX_SECS: u64 = 180;
 
 #[cfg(test)]

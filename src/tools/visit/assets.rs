@@ -8,18 +8,24 @@ const INERT: [&str; 5] = ["script", "style", "textarea", "template", "noscript"]
 pub struct Assets {
     /// The URL of the `<base>` element.
     pub base: Option<String>,
+    /// The URLs of the style sheets and scripts, in the page's order.
     pub urls: Vec<String>,
 }
 
+/// An HTML start tag.
 struct Tag<'a> {
+    /// The element's name in lower case.
     name: String,
+    /// The name and value of each attribute that has a value.
     attributes: Vec<(&'a str, &'a str)>,
 }
 
 impl Assets {
+    /// Finds the assets in a page's HTML.
     pub fn of(html: &str) -> Self {
         let lower = html.to_ascii_lowercase();
-        // Skips past the next `end` in `rest`, whatever its letter case. `rest` is an end of `html`.
+        // Returns the text after the next `end` in `rest`, or "" if there is none. `rest` must be a suffix of `html`,
+        // so that the search can run in `lower` and ignore the letter case.
         let after = |rest: &str, end: &str| {
             let from = html.len() - rest.len();
             lower[from..].find(end).map_or("", |at| &html[from + at + end.len()..])
@@ -42,6 +48,8 @@ impl Assets {
         assets
     }
 
+    /// Notes the URL of a `<base>`, of a `<script>`, or of a `<link>` that a browser loads. Only the first `<base>`
+    /// counts.
     fn add(&mut self, tag: &Tag<'_>) {
         let relations = tag.get("rel").unwrap_or_default().to_ascii_lowercase();
         let is_loaded =
@@ -55,7 +63,8 @@ impl Assets {
     }
 }
 
-/// Whether a browser would ask its own machine, as with a build for a development server.
+/// Whether the URL leads to the visitor's own machine, such as `http://localhost:5173/app.js`. A site that was built
+/// for a development server has such URLs.
 pub fn is_local(url: &str) -> bool {
     let Some(("" | "http:" | "https:", rest)) = url.split_once("//") else { return false };
     let hosts = ["localhost", "127.0.0.1", "[::1]", "0.0.0.0"];
@@ -80,6 +89,7 @@ impl<'a> Tag<'a> {
         }
     }
 
+    /// An attribute's value, with the common character references decoded. `None` if it is missing or empty.
     fn get(&self, name: &str) -> Option<String> {
         let (_, value) = self.attributes.iter().find(|(known, _)| known.eq_ignore_ascii_case(name))?;
         let value = value.trim().replace("&amp;", "&").replace("&#038;", "&").replace("&#x2F;", "/");

@@ -19,19 +19,25 @@ const REDIRECTS_MAX: usize = 8;
 /// Whether a cache may answer a visit.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub enum Caches {
+    /// Each request is changed so that no cache answers it. See [`past_caches`].
     #[default]
     Bypass,
+    /// The requests are sent as they are.
     Allow,
 }
 
-/// One visit. It keeps cookies, and follows the redirects that stay on the site, always at the same address.
+/// One visit. It keeps cookies, and follows the redirects that stay on the site. All its requests go to the same IP
+/// address.
 #[derive(Clone)]
 pub struct Browser<'a> {
+    /// The site's host names. A link to another host is not followed.
     names: &'a [Box<str>],
     /// The current URL, which relative URLs start from.
     place: HttpTarget,
     caches: Caches,
+    /// The value of each cookie that the site has set, by its name.
     cookies: BTreeMap<String, String>,
+    /// When the visit's [`TIMEOUT`] ends.
     until: Instant,
 }
 
@@ -46,10 +52,12 @@ impl<'a> Browser<'a> {
         Some(Self { place: redirected(&self.place, url, self.names)?, ..self.clone() })
     }
 
+    /// Whether the visit has time left for another request.
     pub fn has_time(&self) -> bool {
         Instant::now() < self.until
     }
 
+    /// Loads the HTML page at this path of the site.
     pub fn open(&mut self, path: &str) -> Result<Page, String> {
         self.place.path = path.into();
         self.load("text/html,*/*;q=0.8")
@@ -77,13 +85,15 @@ impl<'a> Browser<'a> {
         Err("endless redirects".into())
     }
 
+    /// The request for the current URL, with the `Accept` header and the visit's cookies.
     fn request(&self, accept: &str) -> HttpTarget {
         let mut request =
             if self.caches == Caches::Bypass { past_caches(&self.place) } else { self.place.clone() };
         let mut cookies = Vec::from_iter(self.cookies.iter().map(|(name, value)| format!("{name}={value}")));
         let mut headers = format!("Accept: {accept}\r\n");
 
-        // RFC 6265, 5.4: all cookies go into one line.
+        // The request may bring headers of its own. Its cookies join the visit's, because all cookies must go into one
+        // line (RFC 6265, 5.4). Its `Accept` is replaced.
         for (name, value) in request.extras.headers.lines().filter_map(|line| line.split_once(':')) {
             match &*name.to_ascii_lowercase() {
                 "cookie" => cookies.push(value.trim().into()),
@@ -98,6 +108,7 @@ impl<'a> Browser<'a> {
         request
     }
 
+    /// Stores the cookies that the page sets. Their attributes, such as an expiry, are ignored.
     fn keep_cookies(&mut self, page: &Page) {
         for (_, line) in page.headers.iter().filter(|(name, _)| name == "set-cookie") {
             if let Some((name, value)) =
@@ -109,8 +120,8 @@ impl<'a> Browser<'a> {
     }
 }
 
-/// The same request in a form that bypasses caches. A new query is a new key for most of them. Others step aside for
-/// `no-cache`, or for a request with a cookie.
+/// The same request in a form that bypasses caches. It gets a unique query, under which no cache has stored a page. For
+/// the caches that ignore queries, it also gets `no-cache` and a cookie, which usually make them pass a request on.
 pub fn past_caches(request: &HttpTarget) -> HttpTarget {
     let mut request = request.clone();
     let unique_pair = format!("nocache=picored{}", clock::unix_now().as_micros());

@@ -1,4 +1,5 @@
-//! Finds a page cache that answers a check in the application's place.
+//! Finds out whether a cache answers an HTTP health check, instead of the application. Such a check would keep passing
+//! after the application has failed.
 
 use super::browser::{TIMEOUT, past_caches};
 use crate::check::attempt::HttpTarget;
@@ -6,8 +7,9 @@ use crate::tools::host::page::Page;
 
 /// Describes the evidence that a cache answers the check, if there is any.
 ///
-/// The check must have passed just before, so that a cache has its page. `directive` is
-/// a directive of the web server that turns a cache on. Such a cache need not show in any header.
+/// The check must have passed just before, so that a cache has stored its page. `directive` is the directive that turns
+/// a cache on in the web server's configuration, such as `proxy_cache`, if there is one. It is the weakest evidence,
+/// for a cache that shows in no header.
 pub fn evidence(check: &HttpTarget, directive: Option<&str>) -> Option<String> {
     let page = Page::fetch(check, TIMEOUT).ok()?;
     if let Some((name, value)) = hit(&page) {
@@ -17,7 +19,8 @@ pub fn evidence(check: &HttpTarget, directive: Option<&str>) -> Option<String> {
         return None;
     }
 
-    // Plugins for WordPress save pages as files, which the web server sends unless there is a query.
+    // Plugins for WordPress save pages as files, which the web server sends unless the request has a query. So it is
+    // such a cache if the page looks like a file, and no longer does with a query.
     if is_file(&page) {
         let fresh = Page::fetch(&past_caches(check), TIMEOUT).ok()?;
         if fresh.status == page.status && !is_file(&fresh) {
@@ -27,6 +30,8 @@ pub fn evidence(check: &HttpTarget, directive: Option<&str>) -> Option<String> {
     directive.map(|directive| format!("a cache may answer the check ({directive})"))
 }
 
+/// Whether the page seems to be a static file. A web server sends `Last-Modified` with those, and an application rarely
+/// does.
 fn is_file(page: &Page) -> bool {
     page.header("last-modified").is_some()
 }
@@ -43,7 +48,7 @@ fn reports_hit(name: &str, value: &str) -> bool {
     match name {
         "age" => value != "0",
         "cache-control" => false,
-        // A hit has the numbers of two requests.
+        // After a hit, Varnish sends two IDs: that of this request, and that of the request that has filled the cache.
         "x-varnish" => value.contains(' '),
         _ => {
             name.contains("cache")
@@ -52,6 +57,7 @@ fn reports_hit(name: &str, value: &str) -> bool {
     }
 }
 
+/// Whether the page's `Cache-Control` tells shared caches not to answer with it.
 fn forbids_caching(page: &Page) -> bool {
     let rules = page.header("cache-control").unwrap_or_default();
     ["no-store", "no-cache", "private"].iter().any(|rule| rules.contains(rule))

@@ -37,17 +37,20 @@ pub struct HomePage {
     pub grade: Grade,
     /// The answer in words, such as `http 500`.
     pub text: String,
+    /// Set if a header says that the page came from a cache.
     pub is_cached: bool,
+    /// The HTTP status. `None` if there was no complete answer.
     status: Option<u16>,
     /// Whether this visit let caches answer. A later visit does the same, so that the two can be compared.
     #[serde(skip)]
     caches: Caches,
     /// Whether the page has `</html>`. `None` for a redirect, and for a page that is too long to tell.
     has_end: Option<bool>,
+    /// Set if the page shows one of PHP's [`FATAL_ERRORS`].
     has_fatal_error: bool,
     /// The page's title and words, which tell whether two pages are of the same site.
     outline: Outline,
-    /// The site's own style sheets and scripts that do not load. Their names may change with each release.
+    /// The URLs of the site's own style sheets and scripts that do not load. They may change with each release.
     missing: Vec<String>,
     /// The number of style sheets and scripts for which there was no time or no answer.
     untested: usize,
@@ -55,6 +58,7 @@ pub struct HomePage {
 
 /// How a page has got worse.
 pub struct Loss {
+    /// The loss in words, for the operator.
     pub text: String,
     /// Set if the operator may have wanted this change, as with a page that now needs a login.
     pub may_be_intended: bool,
@@ -77,7 +81,8 @@ impl HomePage {
 
     /// Says how this page is worse than the one `before`, if it is.
     pub fn loss_since(&self, before: &Self, app: &str) -> Option<Loss> {
-        // A 429 is a rate limit for each client. It hits our requests, while visitors get their pages.
+        // A 429 is no loss. It comes from a rate limit for each client, which hits our requests while visitors get
+        // their pages. A better grade is no loss either.
         if self.status == Some(429) || self.grade > before.grade {
             return None;
         }
@@ -104,9 +109,11 @@ impl HomePage {
         None
     }
 
-    /// Why a server with this page must not share the visitors of one with the `live` page.
+    /// Says why a server with this home page must not get the site's visitors, if there is a reason. `live` is the home
+    /// page of a server that has them now. The reason is a worse grade, or a page that plainly belongs to another site.
     pub fn mismatch(&self, live: &Self, app: &str) -> Option<Loss> {
         if self.grade != Grade::Page || live.grade != Grade::Page {
+            // Without two real pages, there is no content to compare, so only a worse grade counts.
             return self.loss_since(live, app).filter(|_| self.grade < live.grade);
         }
 
@@ -118,6 +125,7 @@ impl HomePage {
         self.outline.is_unlike(&live.outline).then_some(Loss { text, may_be_intended: true })
     }
 
+    /// Requests the home page and grades it. If its status is 200, this also examines its HTML and requests its assets.
     fn load(site: &Website<'_>, caches: Caches) -> Self {
         let mut browser = site.browser(caches);
         let page = match browser.open("/") {
@@ -147,8 +155,11 @@ impl HomePage {
         home
     }
 
+    /// Requests the page's assets that belong to the site itself, and records those that are missing or untested.
     fn load_assets(&mut self, browser: &Browser<'_>, assets: Assets) {
+        // `at` resolves a URL, and returns `None` if it leads to another site.
         let Some(base) = browser.at(&assets.base.unwrap_or_default()) else { return };
+        // An asset at `localhost` is missing for every visitor, unless the site itself is requested by that name.
         for url in &assets.urls {
             if is_local(url) && base.at(url).is_none() {
                 self.missing.push(url.clone());
@@ -162,7 +173,8 @@ impl HomePage {
                 continue;
             }
             match asset.load("*/*") {
-                // nginx's `limit_req` answers 503.
+                // 429 and 503 may come from a rate limit, such as nginx's `limit_req`, and then say nothing about the
+                // asset.
                 Err(_) | Ok(Page { status: 429 | 503, .. }) => self.untested += 1,
                 Ok(answer) if is_missing(&answer) => self.missing.push(url),
                 Ok(_) => {}
@@ -171,15 +183,17 @@ impl HomePage {
     }
 }
 
-/// Whether the answer for a style sheet or script means that it is missing. A front controller answers for a missing
-/// file with one of its pages.
+/// Whether the answer for a style sheet or script means that it is missing. Besides an error status, an HTML page means
+/// that too: many applications answer every unknown path with one of their pages.
 fn is_missing(answer: &Page) -> bool {
     let is_page = answer.header("content-type").is_some_and(|kind| kind.starts_with("text/html"))
         && answer.body.trim_ascii().starts_with(b"<");
     answer.status >= 400 || (answer.status == 200 && is_page)
 }
 
+/// The most assets that are requested for one page.
 const ASSETS_MAX: usize = 40;
+/// The width to which a message's list of missing assets is shortened.
 const NAMES_WIDTH_MAX: usize = 120;
 /// The beginnings of PHP's fatal errors, as `php_error_cb` prints them with `display_errors`.
 const FATAL_ERRORS: [&str; 2] = ["<b>Fatal error</b>:  ", "<b>Parse error</b>:  "];

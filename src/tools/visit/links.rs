@@ -10,6 +10,7 @@ pub fn redirected(request: &HttpTarget, location: &str, names: &[Box<str>]) -> O
     let location = location.split('#').next()?;
     let mut next = request.clone();
 
+    // A location without a host is relative to the request's path.
     let Some(url) = ["https://", "http://", "//"].iter().find_map(|scheme| location.strip_prefix(scheme))
     else {
         next.path = resolved(&request.path, location)?.into();
@@ -23,6 +24,7 @@ pub fn redirected(request: &HttpTarget, location: &str, names: &[Box<str>]) -> O
         next = with_tls(next);
     }
 
+    // The `other_name` of a host is the same name with or without `www.`.
     let is_own = next.host == request.host || *next.host == redirect::other_name(&request.host);
     (is_own || names.contains(&next.host)).then_some(next)
 }
@@ -37,6 +39,7 @@ pub fn with_tls(mut request: HttpTarget) -> HttpTarget {
 /// scheme, such as `data:`.
 fn resolved(base: &str, mut reference: &str) -> Option<String> {
     let path = base.split('?').next()?;
+    // The first segment is empty for an absolute path, and for a reference that is only a query or empty.
     match reference.split(['/', '?']).next()? {
         "" if reference.starts_with('/') => return Some(reference.into()),
         "" => return Some(format!("{path}{reference}")),
@@ -44,6 +47,7 @@ fn resolved(base: &str, mut reference: &str) -> Option<String> {
         _ => {}
     }
 
+    // The reference is relative to the base's folder. Each leading `../` goes up by one folder.
     let (mut folder, _) = path.rsplit_once('/')?;
     while let Some((dots @ ("." | ".."), rest)) = reference.split_once('/') {
         if dots == ".." {

@@ -1,4 +1,8 @@
 //! Asks a site what a visitor gets from it. Turns, `doctor` and `scripts/deploy` judge a release by that.
+//!
+//! This file lists what the module offers, and has the command `__visit`. A *published folder* is one into which
+//! `deploy --publish` puts a site's releases. A *health page* is a page that one of the app's checks requests. A
+//! *private file* is a file of a release that visitors must not get, such as `.env`.
 
 mod assets;
 mod browser;
@@ -29,7 +33,8 @@ use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
 
-/// The internal command for `scripts/deploy`. `FOLDER` limits it to the sites that are published there.
+/// The internal command for `scripts/deploy`. `FILE` is the configuration file. `FOLDER` is a published folder, and limits the
+/// command to the sites that are served from it.
 ///
 /// - `__visit` only shows that this version has the command.
 /// - `__visit pages FILE [FOLDER]` prints a line of JSON for each site.
@@ -44,12 +49,15 @@ struct Line<'a> {
     grade: u8,
     /// Whether the home page is an error, or a check fails.
     fails: bool,
+    /// The home page's answer in words, such as `http 500`.
     text: &'a str,
+    /// Whether the home page came from a cache.
     is_cached: bool,
-    /// Whether a health page names the folder's current release.
+    /// Whether a health page shows the ID of the folder's current release, which proves that this release is running.
     proves_release: bool,
 }
 
+/// Runs [`VISIT`] with the arguments after its name. Returns the exit code.
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let (Some(step), Some(file)) = (args.next(), args.next()) else { return exit::DONE };
     let folder = args.next().map(|root| PublishedFolder(root.into()));
@@ -62,10 +70,12 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     print_or_fail(result, exit::REFUSED)
 }
 
+/// Runs a check once, and returns whether it has passed.
 fn passes(check: &CheckConfig) -> bool {
     blocking::attempt(&check.target, check.timeout).passed()
 }
 
+/// Visits the home page of each site, or of each site in `folder`, and returns a [`Line`] of JSON for each.
 fn pages(config: &Config, folder: Option<&PublishedFolder>) -> String {
     let mut lines = String::new();
     for app in config.agent.apps.iter().filter(|app| folder.is_none_or(|folder| folder.has(&app.check))) {

@@ -9,8 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::shortened;
 
+/// The width to which a title is shortened in a message.
 const TITLE_WIDTH_MAX: usize = 60;
 
+/// The title and the words of one page.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Outline {
     title: String,
@@ -19,6 +21,7 @@ pub struct Outline {
 }
 
 impl Outline {
+    /// Takes the outline from a page's HTML.
     pub fn of(html: &str) -> Self {
         let mut outline = Self::default();
         let mut parts = html.split('<');
@@ -26,6 +29,7 @@ impl Outline {
 
         // The name of the open `script` or `style` element, whose content is skipped.
         let mut code: Option<String> = None;
+        // Each part is a tag, and the text up to the next tag.
         for (tag, text) in parts.map(|part| part.split_once('>').unwrap_or((part, ""))) {
             let name = tag.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
             if code.is_some() && name.strip_prefix('/') != code.as_deref() {
@@ -42,8 +46,10 @@ impl Outline {
         outline
     }
 
-    /// Whether the two are plainly different sites. Two pages without a title never are: they may be an API's answers,
-    /// which say too little.
+    /// Whether the two pages plainly belong to different sites: neither their titles nor their words are alike.
+    ///
+    /// Pages with the same title never count as different. That includes two pages without a title, which may be an
+    /// API's answers and say too little.
     pub fn is_unlike(&self, other: &Self) -> bool {
         let titles = [self, other].map(|page| BTreeSet::from_iter(words(&page.title)));
         self.title != other.title
@@ -61,6 +67,7 @@ impl Outline {
     }
 }
 
+/// The words of a text in lower case, without those that contain a digit.
 fn words(text: &str) -> impl Iterator<Item = String> {
     let all = text.split(|letter: char| !letter.is_alphanumeric());
     all.filter(|word| !word.is_empty() && word.chars().all(char::is_alphabetic)).map(str::to_lowercase)

@@ -34,14 +34,20 @@ const PUBLIC_REQUESTS_MAX: usize = 4;
 /// Whether visitors can download a private file. The worst comes last.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Exposure {
+    /// No URL has given the file's content.
     Hidden,
+    /// A request has got no clear answer, or was not made for lack of time or because of [`PUBLIC_REQUESTS_MAX`].
     Untested,
+    /// A URL has given the file's content.
     Served,
 }
 
 impl PublishedFolder {
-    /// Asks for each private file of the current release. Returns a warning if some could not be tested.
+    /// Requests each private file of the current release from the sites that are served from this folder. It fails if
+    /// one can be downloaded. Otherwise it returns a warning about the files that could not be tested, or an empty
+    /// text.
     pub fn test_private_files(&self, config: &Config) -> Result<String, String> {
+        // Deploy has listed the private files in `.picored/RELEASE/private`, with a NUL between their paths.
         let record = self.0.join(".picored").join(self.current().unwrap_or_default());
         let list = fs::read(record.join("private")).unwrap_or_default();
         let apps = config.agent.apps.iter().filter(|app| self.has(&app.check));
@@ -50,6 +56,7 @@ impl PublishedFolder {
             searches.extend(apps.filter_map(|app| Website::of(config, app)).map(Search::new));
         }
 
+        // The web server's aliases are further URL prefixes under which it serves folders.
         let mut prefixes = WebServers::find(None).aliases();
         prefixes.extend(PREFIXES.map(String::from));
         let until = Instant::now() + PRIVATE_TIME;
@@ -61,6 +68,7 @@ impl PublishedFolder {
             };
             let name = visible(&String::from_utf8_lossy(path)).into_owned();
             let urls = urls_of(path, &prefixes);
+            // The worst result of all sites counts. It is `None` if no site could be asked.
             match searches.iter_mut().map(|search| search.exposure(&urls, &content, until)).max() {
                 Some(Exposure::Hidden) => {}
                 Some(Exposure::Served) => served.push(name),
@@ -116,10 +124,16 @@ fn in_url(name: &[u8]) -> String {
         .collect()
 }
 
-/// Asks one site for private files. That is what a scanner does, so it uses the loopback address, which no blocker bans.
+/// Asks one site for private files.
+///
+/// Such requests look like those of a scanner, and a blocker such as CrowdSec could ban their sender. So they go to the
+/// loopback address where possible, which no blocker bans.
 struct Search<'a> {
+    /// The site at the address that visitors use.
     public: Website<'a>,
+    /// The same site at the loopback address, if the web server has it there.
     loopback: Option<Website<'a>>,
+    /// The number of requests that were sent to `public` so far.
     public_requests: usize,
 }
 
@@ -128,6 +142,8 @@ impl<'a> Search<'a> {
         Self { loopback: public.at_loopback(), public, public_requests: 0 }
     }
 
+    /// Tries the `urls` of one file, which begins with `content`, and returns the worst result. No request begins after
+    /// `until`.
     fn exposure(&mut self, urls: &[String], content: &[u8], until: Instant) -> Exposure {
         let mut exposure = Exposure::Hidden;
         for url in urls {
@@ -142,8 +158,8 @@ impl<'a> Search<'a> {
         exposure
     }
 
-    /// Asks for one URL. A rule may allow only the loopback address, so a file that is served there is asked for again at
-    /// the public address.
+    /// Requests one URL, at the loopback address if possible. The web server may serve a file only to local clients. So
+    /// a file that is served there is requested again at the public address, while the limit for such requests allows.
     fn exposure_at(&mut self, url: &str, content: &[u8]) -> Exposure {
         let at_loopback = self.loopback.as_ref().map(|site| ask(site, url, content));
         if matches!(at_loopback, None | Some(Exposure::Served)) && self.public_requests < PUBLIC_REQUESTS_MAX
@@ -155,6 +171,8 @@ impl<'a> Search<'a> {
     }
 }
 
+/// Requests one URL, and compares the answer with the file's `content`. A rate limit or a gateway's error proves
+/// nothing.
 fn ask(site: &Website<'_>, url: &str, content: &[u8]) -> Exposure {
     match site.browser(Caches::Bypass).open(url) {
         Ok(page) if page.body.starts_with(content) => Exposure::Served,

@@ -18,6 +18,7 @@ pub const OTHERS_MAX: usize = 3;
 
 /// An app's website on one server.
 pub struct Website<'a> {
+    /// The app's checks and names.
     pub app: &'a check::Config,
     /// A request that reaches the website there as a visitor's does.
     request: HttpTarget,
@@ -26,6 +27,8 @@ pub struct Website<'a> {
 impl<'a> Website<'a> {
     /// The app's website on this server. It is `None` if this server does not serve the app, or the app is no website.
     pub fn of(config: &Config, app: &'a AppConfig) -> Option<Self> {
+        // The best request is that of a check which asks for one of the site's host names. Without one, ports 443 and
+        // 80 are tried, and last any other HTTP check.
         let request = match app.check.site_check() {
             Some((_, request)) => request.clone(),
             None if app.check.checks.is_empty() => return None,
@@ -43,12 +46,14 @@ impl<'a> Website<'a> {
 
     /// The same site on another server, or `None` if that server does not have the site.
     pub fn on(&self, server: &Server) -> Option<Self> {
+        // Both flags would let the request fall back to a local address of this server, so they are cleared.
         let mut request = HttpTarget { is_localhost: false, is_published: false, ..self.request.clone() };
         request.addr.set_ip(*server.addresses(&self.app.name).first()?);
         Some(Self { app: self.app, request })
     }
 
-    /// The same site at the loopback address, if the web server has it there.
+    /// The same site at the loopback address, if the web server has it there. That is assumed if the site's request
+    /// gets the same status at both addresses.
     pub fn at_loopback(&self) -> Option<Self> {
         let mut request = HttpTarget { is_published: false, ..self.request.clone() };
         request.addr.set_ip(if request.addr.is_ipv4() {
@@ -62,6 +67,7 @@ impl<'a> Website<'a> {
         is_same.then_some(Self { app: self.app, request })
     }
 
+    /// Begins a visit to this website.
     pub fn browser(&self, caches: Caches) -> Browser<'_> {
         Browser::new(&self.app.names.published, self.request.clone(), caches)
     }
@@ -75,11 +81,15 @@ pub fn health_pages(app: &check::Config) -> impl Iterator<Item = &HttpTarget> {
     })
 }
 
-/// A request to port 443 or 80, whichever answers first. It is for an app whose checks do not ask for its published name.
+/// A request for the home page at port 443, or at port 80 if only that answers. It is for an app whose checks do not
+/// ask for any of the site's host names.
 fn at_web_port(config: &Config, app: &AppConfig) -> Option<HttpTarget> {
+    // `tested` leaves out the names that the operator has listed in `untested_names`.
     let name = app.check.names.tested().find(|name| !name.starts_with('*'))?;
     let addr = *app.publish.first().or(config.agent.publish.first())?;
 
+    // `is_published` says that the address is this server's in DNS. Behind NAT, the request then goes to localhost
+    // instead.
     let plain = HttpTarget { is_published: true, ..HttpTarget::new((addr, 80).into(), name, "/") };
     [with_tls(plain.clone()), plain].into_iter().find(|request| Page::fetch(request, TIMEOUT / 4).is_ok())
 }

@@ -1,7 +1,12 @@
 //! What `doctor` tests about the web server: the relay for certificates, and the hand-over.
 //!
-//! Most faults are only notes, because failover by DNS works without either. The exception is a standby that may take
-//! writes. That is a failure, because the next copy from the primary would overwrite them.
+//! Most faults are only notes, because failover by DNS works without the relay and the hand-over. The exception is a
+//! standby that may take writes. That is a failure, because the next copy from the primary would overwrite those
+//! writes.
+//!
+//! The *plan* is the file in which the last set-up has listed this server's sites, and the other servers (*peers*) that
+//! can take their visitors. A *survey* is a fresh look at the web server or at the certificates, and includes advice
+//! for the operator. A *proof* is the result of testing one site's hand-over with real requests.
 
 use std::path::Path;
 
@@ -16,8 +21,10 @@ use crate::config::Config;
 use crate::safety::hand_over::Protection;
 use crate::text::alike;
 
+/// The remedy for a standby that may take writes.
 const STANDBY_ADVICE: &str =
     "run `picored install` or scripts/deploy, and make the change to the web server that it prints";
+/// The note for an nginx without *pools*, the connections to the peers that it keeps open.
 const POOLS_ADVICE: &str = "nginx makes a new connection for each request that it hands over; to keep them, add \
                             `include /etc/picored-web/nginx-http.conf;` to its http block";
 
@@ -27,13 +34,17 @@ pub trait CheckupReport {
     fn begin_relay(&mut self, server: &str);
     /// The next results are about the hand-over of this app, or of all apps if the name is empty.
     fn begin_hand_over(&mut self, app: &str);
+    /// Reports a test that has passed.
     fn ok(&mut self, text: &str);
+    /// Reports a problem or some advice that does not make `doctor` fail.
     fn note(&mut self, text: &str);
+    /// Reports a failure, with its remedy.
     fn fail(&mut self, text: &str, advice: &str);
 }
 
 /// The tests of this server's web server.
 pub struct WebCheckup {
+    /// The host names whose certificates this server renews.
     renewals: Vec<Renewal>,
 }
 
@@ -56,6 +67,8 @@ impl WebCheckup {
         }
     }
 
+    /// Tests that the other servers pass a CA's challenge on to this one. It reports nothing if this server needs no
+    /// relay.
     fn test_relay(&self, report: &mut dyn CheckupReport, config: &Config) {
         let Some(survey) = renewals::survey(config, &self.renewals).filter(|survey| survey.is_needed) else {
             return;
@@ -71,6 +84,7 @@ impl WebCheckup {
             report.ok("every server passes the CA's request on to this one");
         }
         if survey.faults.iter().any(|fault| fault.lacks_include) {
+            // Each `include` begins with a web server's name, and goes on with the line that it needs.
             for include in survey.includes {
                 report.note(&format!("add this line and reload {include}"));
             }
@@ -81,14 +95,15 @@ impl WebCheckup {
     }
 }
 
-/// Fails each app for which this server should be a read-only standby, while the plan names no server as its only writer.
-/// The web server's files then do nothing to refuse writes.
+/// Reports a failure for each app of which this server should be a read-only standby, if the plan does not know that
+/// the app has such standbys. picored's files for the web server then have no rule that refuses writes.
 fn fail_unprepared_standbys(report: &mut dyn CheckupReport, config: &Config, plan: Option<&HandOverPlan>) {
     for app in &config.agent.apps {
         let is_standby = app.policy.has_read_only_standby()
             && app.check.is_served()
             && app.policy.named_primary() != Some(&config.agent.membership.node);
         let mut sites = plan.iter().flat_map(|plan| &plan.sites);
+        // `only_writer` is the site's primary. The plan has it only if the standbys are read-only.
         let is_prepared = sites.any(|site| *site.app == *app.check.name && site.only_writer.is_some());
 
         if is_standby && !is_prepared {
@@ -116,17 +131,20 @@ fn test_hand_over(report: &mut dyn CheckupReport, config: &Config, plan: &HandOv
     }
 
     report.begin_hand_over("");
+    // Such a fault is a reason why the web server does not follow the marks now.
     if let Some(fault) = WebServers::find(plan.addr()).fault(plan) {
         report.note(&fault);
     }
     if lacks_pools {
         report.note(POOLS_ADVICE);
     }
+    // The closure would ask the operator whether he wants the hand-over. `doctor` asks nothing.
     if let Some(survey) = WebSurvey::of(config, &|_| None) {
         report_advice(report, &survey, &apps_without_line);
     }
 }
 
+/// Reports whether one site's hand-over works and, on a standby, whether writes are refused.
 fn report_site(report: &mut dyn CheckupReport, plan: &HandOverPlan, site: &SharedSite, proof: &Proof) {
     report.begin_hand_over(&site.app);
     match proof.protection {
@@ -143,10 +161,13 @@ fn report_site(report: &mut dyn CheckupReport, plan: &HandOverPlan, site: &Share
         Some(Writes::Unproven(why)) => {
             report.fail(&format!("this standby may accept writes: {why}"), STANDBY_ADVICE)
         }
+        // `Taken` means that the configuration allows this standby to take writes.
         Some(Writes::Taken) | None => {}
     }
 }
 
+/// Prints the survey's warnings, and the changes that the web server still needs. If some apps lack picored's line, it
+/// also says how to add that.
 fn report_advice(report: &mut dyn CheckupReport, survey: &WebSurvey, apps_without_line: &[String]) {
     for line in survey.warnings.iter().chain(&survey.preparations) {
         report.note(line);

@@ -8,9 +8,10 @@ use crate::driver::children::HAND_OVER;
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 
+/// One of the internal commands.
 #[derive(Clone, Copy)]
 pub enum WebCommand {
-    /// Surveys the sites, tests their hand-over, or writes the marks.
+    /// `__hand-over` collects the facts about this server's sites, tests their hand-over, or writes the marks.
     HandOver,
     /// Lists the certificates that this server renews, and tests the relay.
     Renewals,
@@ -21,6 +22,7 @@ pub enum WebCommand {
 }
 
 impl WebCommand {
+    /// The command with this name, such as `__renewals`.
     pub fn named(word: &str) -> Option<Self> {
         match word {
             HAND_OVER => Some(Self::HandOver),

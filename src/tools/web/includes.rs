@@ -1,8 +1,11 @@
 //! Makes the files that web servers include from the servers' surveys. `update` puts them into effect.
 //!
-//! A *survey* is what was found on one server. There are two: `sites` for the hand-over, and `renewals` for the relay. A
-//! server's files also depend on the others' surveys, which only deploy has. So deploy stores a summary, [`Learned`], on
-//! each server, and `picored install` uses that in their place.
+//! A *survey* is what was found on one server. Each server has two. `sites` describes its sites and its web server, for
+//! the hand-over. `renewals` describes its certificates, for the relay.
+//!
+//! A server's files also depend on the other servers' surveys, which only deploy has. So deploy stores a summary of
+//! them, [`Learned`], on each server, and `picored install` uses that summary. An *adapter* is picored's code for one
+//! kind of web server.
 
 use std::io;
 
@@ -45,7 +48,8 @@ pub fn serve() -> Result<String, String> {
     Ok(json::text(&with_cluster(&request)) + "\n")
 }
 
-/// The files of one server, made from the surveys of all servers. They include `learned.json`.
+/// The files of one server, made from the surveys of all servers. If it has a survey of its sites, they include
+/// `learned.json`.
 fn with_cluster(request: &Request) -> Files {
     let folder = request.folder.as_deref().unwrap_or(FOLDER);
     let mut learned = Learned::default();
@@ -71,12 +75,16 @@ impl WebUpdate {
 
 /// The files of this server, made from its own surveys and from what the last deploy has `stored`.
 fn with_learned(renewals: &Renewals, sites: Option<&WebSurvey>, stored: Option<Learned>) -> Files {
-    // Without deploy's findings, another server may need the relay. So it is left out only if it would hide a rule of the site.
+    // If deploy has stored nothing, it is unknown whether another server needs the relay, so that is assumed. The
+    // exception is a web server with rules of its own for a CA's challenges (`has_rules`), because the relay would hide
+    // those.
     let needs_relay = sites.is_some_and(|own| !own.challenges.has_rules);
     let mut learned = stored.unwrap_or(Learned { needs_relay, ..Learned::default() });
 
     learned.add_renewals(renewals);
     if let Some(own) = sites {
+        // Drop the addresses of servers that have left the configuration. Then add those from which this server itself
+        // connects.
         learned.forget_retired(own);
         learned.add_sources(own, own);
     }
@@ -88,6 +96,7 @@ fn render(renewals: &Renewals, sites: Option<&WebSurvey>, learned: &Learned, fol
     let relay = &RelayInput::new(renewals, sites, learned);
     let mut files = Files::new();
 
+    // The token is a file with which `doctor` tests the relay. Its name is empty if this server shares no host name.
     if learned.needs_relay && !renewals.token.is_empty() {
         let copied = sites.map_or_else(Copied::default, |own| own.plan.copied.clone());
         for (name, text) in ADAPTERS.iter().flat_map(|adapter| adapter.render_relay(relay, &copied)) {

@@ -1,4 +1,7 @@
 //! What an earlier set-up has left on this server. `uninstall` asks, so that it can tell the operator what stays.
+//!
+//! The *plan* lists this server's sites for the hand-over. A [`Leftover`] has the files of one web server that still
+//! refer to picored.
 
 use core::net::IpAddr;
 use std::path::Path;
@@ -26,8 +29,8 @@ impl WebServers {
             .collect()
     }
 
-    /// The addresses that picored's files trust although no configuration has them. Deploy has seen the other servers
-    /// connect from there.
+    /// The addresses from which the web server accepts handed-over requests, although picored's configuration does not
+    /// list them. Deploy has found that the servers' connections come from there.
     pub fn learned_addresses() -> Vec<IpAddr> {
         Learned::stored().iter().flat_map(|learned| &learned.sources).map(|source| source.addr).collect()
     }
@@ -43,6 +46,7 @@ impl Leftover {
     pub fn warning(&self, consequence: &str) -> String {
         let Self { web_server, traces, is_whole_file, is_in_container } = self;
         let files = Vec::from_iter(traces.with_line.iter().map(|path| path.display().to_string())).join(", ");
+        // Traefik has no line. picored has put a whole file into Traefik's folder instead.
         if *is_whole_file {
             return format!("\nWARNING: {files} stays. {consequence} Delete that file first; see docker.md.");
         }

@@ -6,8 +6,11 @@ use crate::check::attempt::{HttpTarget, Target};
 use crate::config::Config;
 use crate::tools::lookup;
 
-/// The DNS names that the app's handlers update, and the hosts of its HTTPS checks. Those count too, because an operator's
-/// own handler need not have `DNS_NAME`.
+/// The host names of an app: the DNS names that its handlers update, without wildcards, and the hosts of its HTTPS
+/// checks.
+///
+/// picored learns a handler's names from its setting `DNS_NAME`. An operator's own handler need not have that setting,
+/// which is why the checks count too.
 pub fn names_of_app(config: &Config, app: &str) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for managed in lookup::managed(config) {
@@ -21,6 +24,7 @@ pub fn names_of_app(config: &Config, app: &str) -> BTreeSet<String> {
     names
 }
 
+/// The requests of the app's HTTPS checks.
 pub fn https_checks<'a>(config: &'a Config, app: &str) -> Vec<&'a HttpTarget> {
     let apps = config.agent.apps.iter().filter(|other| *other.check.name == *app);
     let requests = apps.flat_map(|app| &app.check.checks).filter_map(|check| match &check.target {

@@ -9,15 +9,20 @@ use super::facts::plan::{SharedSite, answer_of};
 use crate::check::attempt::{HttpTarget, Tls};
 use crate::tools::host::page::Page;
 
+/// The time limit for one test request.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
-/// The path of the test that is answered by whichever server would serve the request.
+/// The test path that names no peer. It is answered by the server that would serve any other page for the same client.
 pub const TEST_PATH: &str = "/.picored-web/test/0";
 
-/// An HTTPS request to this server's own web server. It accepts any certificate, because the health checks verify this
-/// server's, and the web server verifies the peer's.
+/// An HTTPS request to this server's own web server, for the host `name`. `headers` has further header lines, each
+/// ending in CRLF.
+///
+/// It accepts any certificate, because the health checks verify this server's, and the web server verifies the peer's.
 pub fn request(site: &SharedSite, name: &str, path: &str, headers: &str) -> HttpTarget {
     let mut request = HttpTarget {
+        // Behind NAT, this sends the request to localhost instead of the public address.
         is_published: true,
+        // This keeps a redirect from being followed.
         is_redirected: true,
         tls: Some(Tls { any_certificate: true, ..Tls::default() }.into()),
         ..HttpTarget::new((site.addr, 443).into(), name, path)
@@ -31,7 +36,8 @@ pub fn peer_test_path(number: usize) -> String {
     format!("/.picored-web/test/{number}")
 }
 
-/// Sends the request to port 443, and if that fails to port 80, where a site without TLS has picored's line.
+/// Sends the HTTPS request. If that fails, it tries plain HTTP at port 80, because a site without TLS has picored's
+/// line there. If both fail, it returns the first error.
 pub fn fetch_at_any_port(secure: &HttpTarget) -> Result<Page, String> {
     let plain = HttpTarget { addr: (secure.addr.ip(), 80).into(), tls: None, ..secure.clone() };
     Page::fetch(secure, TIMEOUT).or_else(|why| Page::fetch(&plain, TIMEOUT).map_err(|_| why))

@@ -1,9 +1,12 @@
 //! `picored __audit CONFIG` asks the name servers whether DNS still has what the handlers have published.
 //!
-//! Each line of standard input is a *question* of the daemon: a handler, its published set, and the addresses that picored
-//! knows. The child prints a *finding* for each question that the name servers have answered. It names any difference, and
-//! any *unmanaged* address: one that the handler does not update, such as an AAAA record while `DNS_TYPES` has only A. The
-//! daemon's Audit rule (`delivery/job/audit/`) decides what follows.
+//! Each line of standard input is a *question* of the daemon. It has a handler's name, its published set, and the
+//! addresses of all the app's servers. The child prints a *finding* for each question that the name servers have
+//! answered.
+//!
+//! A finding describes any difference between DNS and the published set. It also names any *unmanaged* record: one that
+//! the handler does not update, such as an AAAA record while `DNS_TYPES` has only A. The daemon decides in
+//! `delivery/job/audit/` what to do about a finding.
 
 use core::time::Duration;
 use std::io;
@@ -22,6 +25,7 @@ use crate::tools::lookup::{self, DnsClient, Managed, providers};
 /// The time for all look-ups. The daemon kills this child after a minute.
 const TIME_MAX: Duration = Duration::from_secs(45);
 
+/// Answers the questions on standard input. `path` is the configuration file. Returns the exit code.
 pub fn run(path: &Path) -> u8 {
     let input = io::read_to_string(io::stdin()).unwrap_or_default();
     let Ok(config) = files::load(path) else { return exit::CONFIGURATION };
@@ -36,7 +40,8 @@ pub fn run(path: &Path) -> u8 {
     // The search for unmanaged records comes last, and gets the time that is left.
     for (question, comparisons) in &examined {
         let Some(mut finding) = judge(question, comparisons) else { continue };
-        // A mere look follows no run of the handler. Those come every few seconds, so they skip this search.
+        // `is_only_look` marks a question that does not follow a run of the handler. Those come every few seconds, so
+        // they skip the search.
         if !question.is_only_look
             && let Ok(unmanaged) = first_unmanaged(&mut client, question, comparisons)
         {
@@ -48,13 +53,14 @@ pub fn run(path: &Path) -> u8 {
     exit::DONE
 }
 
-/// One of a handler's names, and how its records compare with the published set.
+/// One of the DNS names that a handler updates, and how its records compare with the published set.
 struct Compared<'a> {
     name: Managed<'a>,
     /// `None` if the name servers have not answered.
     comparison: Option<Comparison>,
 }
 
+/// Asks the name servers about each DNS name of the handler in the question.
 fn compare<'a>(client: &mut DnsClient, config: &'a Config, question: &Question) -> Vec<Compared<'a>> {
     let mut all = Vec::new();
     for name in lookup::managed(config) {
@@ -75,15 +81,17 @@ fn judge(question: &Question, names: &[Compared<'_>]) -> Option<AuditFinding> {
         return None;
     }
 
-    // A proxied name resolves to the provider's proxy, so it cannot show the published addresses. The handler counts as
-    // displaced if all other names have none of them.
+    // A provider such as Cloudflare can proxy a name. That name then resolves to the provider's addresses, and tells
+    // nothing about ours.
     let unproxied = Vec::from_iter(comparisons.iter().filter(|comparison| !comparison.is_proxied));
     let differing = comparisons.iter().find(|comparison| comparison.agreement == Agreement::Differs);
     Some(AuditFinding {
         handler: question.handler.clone(),
         difference: differing.map(|comparison| comparison.difference().into()),
+        // The published set is *displaced* if no unproxied name has any of its addresses left.
         is_displaced: !unproxied.is_empty()
             && unproxied.iter().all(|comparison| comparison.lacks_all_published()),
+        // How long this provider's name servers may take to show a change, if they are known to be slow.
         patience_secs: providers::patience(names.first()?.name.handler).as_secs(),
         unmanaged: None,
         has_checked_unmanaged: false,
@@ -99,6 +107,7 @@ fn first_unmanaged(
 ) -> Result<Option<Unmanaged>, NoAnswer> {
     let mut result = Ok(None);
     for Compared { name, comparison } in names {
+        // `None` means that the name had no answer in the comparison already.
         match comparison.as_ref().map(|comparison| client.unmanaged(name, comparison, &question.known)) {
             Some(Ok(Some(found))) => return Ok(Some(found)),
             Some(Ok(None)) => {}

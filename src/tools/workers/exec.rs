@@ -1,8 +1,11 @@
-//! `picored __exec [--check] [--user NAME] -- PROGRAM [ARGUMENT…]` is the trampoline. It does the setup that
-//! other daemons do between fork and exec, and then executes the program. An HTTPS request needs no other program.
+//! `picored __exec [--check] [--user NAME] -- PROGRAM [ARGUMENT…]` is the trampoline. It does the setup that other
+//! daemons do between fork and exec, and then executes the program.
 //!
-//! All descriptors that picored opens are close-on-exec. Inherited ones, such as a shell's `3>file`, reach
-//! the child, because safe Rust cannot close them.
+//! If the program is `picored-https` and this build has TLS, the trampoline makes the HTTPS request itself, and
+//! executes nothing.
+//!
+//! All descriptors that picored opens are close-on-exec. Inherited ones, such as a shell's `3>file`, reach the child,
+//! because safe Rust cannot close them.
 
 use std::ffi::OsString;
 use std::io;
@@ -24,24 +27,24 @@ use crate::driver::os::console::fail;
 use crate::tools::host::exec_failure::{CANNOT_RUN, NOT_FOUND, TEMPORARY_FAILURE, cannot_run, is_temporary};
 use crate::tools::host::users::switch_user;
 
-/// Makes the HTTPS request on standard input, and returns the exit code.
+/// A function that reads an HTTPS request from standard input, makes it, and returns the exit code.
 pub type Https = fn() -> u8;
 
 /// Runs [`EXEC`]. Returns an exit code only if no program was executed. `https` is `None` in a build without TLS.
 pub fn run(args: impl Iterator<Item = OsString>, https: Option<Https>) -> u8 {
-    let job = match parse(args).and_then(|job| detach().map(|()| job)) {
-        Ok(job) => job,
+    let request = match parse(args).and_then(|request| detach().map(|()| request)) {
+        Ok(request) => request,
         Err(failure) => return fail(failure.code, &failure.text),
     };
 
     if let Some(make_request) = https
-        && job.argv.first().is_some_and(|name| name == https::PROGRAM)
+        && request.argv.first().is_some_and(|name| name == https::PROGRAM)
     {
         end_with_the_daemon();
         return make_request();
     }
 
-    let failure = exec_program(&job);
+    let failure = exec_program(&request);
     fail(failure.code, &failure.text)
 }
 
@@ -49,7 +52,9 @@ pub fn run(args: impl Iterator<Item = OsString>, https: Option<Https>) -> u8 {
 struct ExecRequest {
     /// Whether the program is a check. A check is killed when the daemon dies.
     is_check: bool,
+    /// The user to run the program as.
     user: Option<OsString>,
+    /// The program's name and its arguments.
     argv: Vec<OsString>,
 }
 
@@ -66,6 +71,7 @@ fn parse(mut args: impl Iterator<Item = OsString>) -> Result<ExecRequest, Failur
     Ok(ExecRequest { is_check, user, argv: args.collect() })
 }
 
+/// Gives this process a session of its own, a private umask, and `/` as its working directory.
 fn detach() -> Result<(), Failure> {
     // Fails only if we lead a session already, which is what we want.
     let _ = rustix::process::setsid();
@@ -73,49 +79,53 @@ fn detach() -> Result<(), Failure> {
     rustix::process::chdir("/").map_err(|error| cannot_run(format!("cannot change to /: {error}")))
 }
 
-/// Has the kernel kill this process when the daemon dies, because nothing would time a check out then.
+/// Has the kernel kill this process when the daemon dies. Only the daemon enforces a check's timeout, so a hanging
+/// check would otherwise stay for ever.
 fn end_with_the_daemon() {
     let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
 }
 
 /// Executes the program. Returns only on failure.
-fn exec_program(job: &ExecRequest) -> Failure {
-    let (program, mut command) = match prepare(job) {
+fn exec_program(request: &ExecRequest) -> Failure {
+    let (program, mut command) = match prepare(request) {
         Ok(prepared) => prepared,
         Err(failure) => return failure,
     };
     // This comes last, because changing the user clears the setting.
-    if job.is_check {
+    if request.is_check {
         end_with_the_daemon();
     }
     let error = command.exec();
     let failure = explain(&program, &error);
-    let code = if job.is_check && lacks_resources(&error) { EXIT_NO_RESOURCES } else { failure.code };
+    // A lack of memory or processes here says nothing about the app, so a check reports it with a code of its own.
+    let code = if request.is_check && lacks_resources(&error) { EXIT_NO_RESOURCES } else { failure.code };
     Failure { code, ..failure }
 }
 
 /// Finds the program, switches to its user, and returns its path and the command that executes it.
-fn prepare(job: &ExecRequest) -> Result<(PathBuf, Command), Failure> {
-    let Some((name, args)) = job.argv.split_first() else {
+fn prepare(request: &ExecRequest) -> Result<(PathBuf, Command), Failure> {
+    let Some((name, args)) = request.argv.split_first() else {
         return Err(cannot_run(format!("{EXEC}: no program given")));
     };
     reset_signals();
 
     let program = if name == https::PROGRAM {
+        // A companion is another of picored's programs, which is looked for beside this one first.
         files::companion(https::PROGRAM).map_err(|text| Failure { code: NOT_FOUND, text })?
     } else {
         find(Path::new(name))
     };
+    // Root runs no program that another user could change.
     if getuid().is_root() && program.exists() {
         files::check_program(&program).map_err(cannot_run)?;
     }
 
     let mut command = Command::new(&program);
     command.args(args).arg0(name);
-    if !job.is_check {
+    if !request.is_check {
         name_dns_program(&mut command, &program)?;
     }
-    let home = switch_user(job.user.as_deref())?;
+    let home = switch_user(request.user.as_deref())?;
     // A configured HOME takes precedence.
     if std::env::var_os("HOME").is_none() {
         command.env("HOME", home);
@@ -123,13 +133,16 @@ fn prepare(job: &ExecRequest) -> Result<(PathBuf, Command), Failure> {
     Ok((program, command))
 }
 
-/// Tells the `handler` where `picored-dns` is, because the children's PATH need not have this program's folder.
+/// Tells the `handler` in its environment where `picored-dns` is, because the children's PATH need not have this
+/// program's folder. It fails if that program is unsafe to run, and the handler's script is known to start it.
 fn name_dns_program(command: &mut Command, handler: &Path) -> Result<(), Failure> {
     let Ok(dns_program) = files::companion(files::DNS_PROGRAM) else { return Ok(()) };
     match files::check_program(&dns_program) {
+        // The second variable is for the scripts that can also do without the program.
         Ok(()) => command.env(DNS_PROGRAM_VARIABLE, &dns_program).env(POST_PROGRAM_VARIABLE, &dns_program),
         Err(text) if files::starts_dns_program(handler) => return Err(cannot_run(text)),
-        // An operator's script may still call a shipped handler, which must then not search for the program.
+        // The program is unsafe, and this handler does not start it directly. But it may call a shipped handler that
+        // does. The value `refused` makes that one fail, instead of searching for the program.
         Err(_) => command.env(DNS_PROGRAM_VARIABLE, "refused"),
     };
     Ok(())
@@ -142,6 +155,7 @@ fn may_be_unmounted(program: &Path) -> bool {
     folders.next().is_some_and(|mut entries| entries.next().is_none())
 }
 
+/// Turns the error of a failed exec into a message and an exit code. The code says whether another attempt may succeed.
 fn explain(program: &Path, error: &io::Error) -> Failure {
     let (code, why) = match error.kind() {
         io::ErrorKind::NotFound if may_be_unmounted(program) => {
@@ -157,17 +171,18 @@ fn explain(program: &Path, error: &io::Error) -> Failure {
 
 /// Keeps the program from inheriting ignored signals, as under `nohup`.
 ///
-/// Exec resets every signal that has a handler, so this installs handlers. [`Command::exec`] resets SIGPIPE.
-/// TERM is left out because a handler could swallow it before the exec, and the parent never ignores it.
+/// Exec keeps an ignored signal ignored, but resets one that has a signal handler. So this installs signal handlers.
+/// [`Command::exec`] resets SIGPIPE itself. TERM is left out, because a signal handler could swallow it before the
+/// exec, and the daemon never ignores it.
 fn reset_signals() {
     let fatal = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::USR1, Signal::USR2, Signal::ALARM];
     let job_control = [Signal::CHILD, Signal::TSTP, Signal::TTIN, Signal::TTOU];
     let signals = fatal.iter().chain(&job_control).map(|signal| signal.as_raw());
-    // The handlers must stay installed until the exec.
+    // The signal handlers must stay installed until the exec.
     core::mem::forget(signal_hook_mio::v1_0::Signals::new(signals));
 }
 
-/// Searches PATH for a name without a slash.
+/// The path of a program. A name without a slash is searched for in PATH, and is returned unchanged if it is not found.
 fn find(name: &Path) -> PathBuf {
     if name.as_os_str().as_encoded_bytes().contains(&b'/') {
         return name.to_owned();
@@ -203,9 +218,9 @@ mod tests {
     #[test]
     fn options_end_at_two_dashes() {
         let args = ["--user", "web", "--", "/bin/x", "--user", "y"].map(OsString::from);
-        let job = parse(args.into_iter()).expect("well-formed");
-        assert_eq!((job.is_check, job.user), (false, Some("web".into())));
-        assert_eq!(job.argv, ["/bin/x", "--user", "y"]);
+        let request = parse(args.into_iter()).expect("well-formed");
+        assert_eq!((request.is_check, request.user), (false, Some("web".into())));
+        assert_eq!(request.argv, ["/bin/x", "--user", "y"]);
         assert!(parse(["x"].map(OsString::from).into_iter()).is_err());
     }
 }

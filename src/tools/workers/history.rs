@@ -19,7 +19,7 @@ use crate::tools::history_files::{Access, IMPORT, error_text, load, replace};
 use crate::tools::lookup;
 use crate::tools::workers::status_page::publish;
 
-/// `__store history write|answer CONFIG`. See [`crate::agent::HistoryJob`].
+/// Runs `__store history write|answer CONFIG`. Returns the exit code, which is 1 after any failure.
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let (job, config) = (args.next().unwrap_or_default(), args.next().unwrap_or_default());
     let input = io::read_to_string(io::stdin()).unwrap_or_default();
@@ -31,21 +31,26 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     output.map_or_else(|why| print_then(&why, 1), |text| print(&text))
 }
 
-/// The rows that a peer with these `hashes` lacks. The pending observations are recorded first, with the sites' DNS TTLs,
-/// just as the next write will record them. The peer may not ask again after that write, so it must get the final rows now.
+/// The rows that a peer with these `hashes` lacks. This writes no file.
+///
+/// The pending observations are first added in memory, just as the next write will add them, with the TTLs of the
+/// sites' DNS records. The peer may not ask again after that write, so it must get the rows in their final form now.
 fn answer(pending: &Pending, hashes: &str, config: &Path) -> Result<String, String> {
     let (mut history, _) = load(pending)?;
     history.record(pending, &mut lookup::ttls(config));
     Ok(history.answer(hashes, pending.now))
 }
 
-/// Merges a peer's `rows`, and writes the history and the status page. Returns a line with the history's hashes, and a
-/// second one that describes a problem or is empty.
+/// Adds the pending observations and a peer's `rows` to the history, and writes the history and the status page.
+/// Returns a line with the history's hashes, and a second one that describes a problem or is empty.
 fn write(pending: &Pending, rows: &str, config: &Path) -> Result<String, String> {
     let (path, now) = (Path::new(&pending.file), pending.now);
-    let imports = beside(path, IMPORT).exists();
+    // A file beside the history may have rows that wait to be imported. `load` merges them, so the file is deleted
+    // after the write.
+    let has_import_file = beside(path, IMPORT).exists();
     let (mut history, is_damaged) = load(pending)?;
     let (mut problem, kept) = (String::new(), beside(path, "damaged"));
+    // The file has lines that cannot be read. The write would lose them, so a copy is kept.
     if is_damaged {
         fs::copy(path, &kept).map_err(|error| error_text(&kept, &error))?;
         problem = format!("the history of uptime was damaged, and is kept as {}", kept.display());
@@ -55,7 +60,7 @@ fn write(pending: &Pending, rows: &str, config: &Path) -> Result<String, String>
     history.merge(rows, now);
     make_folder(folder(path)).map_err(|error| error_text(path, &error))?;
     replace(path, Access::Private, |out| write!(out, "{history}"))?;
-    if imports {
+    if has_import_file {
         let _ = remove(&beside(path, IMPORT));
     }
 

@@ -13,7 +13,8 @@ use crate::driver::disk::files;
 use crate::driver::os::exit;
 use crate::encoding::packed;
 
-/// Prints the packed result. After a failure it prints nothing, and the daemon runs the parser itself.
+/// Parses the configuration or the state file, as the first argument says, and prints the packed result. After a
+/// failure it prints nothing, and the daemon runs the parser itself.
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let output = match args.next().unwrap_or_default().to_str() {
         Some(CONFIG) => config(Path::new(&args.next().unwrap_or_default())),
@@ -27,14 +28,16 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     }
 }
 
+/// Loads the configuration file at `path`, and packs it.
 fn config(path: &Path) -> Option<Vec<u8>> {
     Some(packed::write(&files::load(path).ok()?))
 }
 
+/// Parses the state file's text on standard input, and packs it. `length` is the number of bytes that the daemon has
+/// sent.
 fn state(length: &OsStr) -> Option<Vec<u8>> {
     let text = io::read_to_string(io::stdin()).ok()?;
-    // `length` is the size of the text that the daemon has sent. If only a part has arrived, it would look damaged, and the
-    // daemon would set a good file aside.
+    // If only a part of the text has arrived, it would look damaged, and the daemon would set a good file aside.
     if *text.len().to_string() != *length {
         return None;
     }

@@ -10,8 +10,9 @@ use crate::driver::os::console::{print, print_then};
 use crate::limits::MEMBERS_MAX;
 use crate::membership::{THIS_MACHINE, Target};
 
-/// Prints the addresses of `host`, one per line. The daemon enforces the timeout.
+/// Prints the addresses of `host`, one per line, or else an error with exit code 1. The daemon enforces the timeout.
 pub fn run(host: &str) -> u8 {
+    // A session of its own keeps the terminal's signals away.
     let _ = rustix::process::setsid();
     match look_up(host) {
         Ok(found) => {
@@ -30,22 +31,31 @@ fn look_up(host: &str) -> Result<Vec<IpAddr>, String> {
     by_machine.unwrap_or_else(|| by_libc(host))
 }
 
-/// Whether `host`, which resolves to `found`, names this machine. /etc/hosts may list aliases.
+/// Whether `host`, which resolves to `found`, names this machine.
 fn is_own_name(host: &str, found: &[IpAddr]) -> bool {
     host == "localhost"
         || host_name().is_some_and(|own| {
-            let leads_here = found.iter().all(IpAddr::is_loopback);
-            own == host
-                || Target::are_alike(&own, host)
-                || (leads_here && look_up(&own).is_ok_and(|its| found.iter().any(|ip| its.contains(ip))))
+            // Names are alike if they differ only in letter case, or one lacks the domain.
+            own == host || Target::are_alike(&own, host) || is_alias_of(&own, found)
         })
 }
 
-/// Removes duplicates. For this machine's own name, the local addresses come first, followed by
-/// [`THIS_MACHINE`]. systemd's `myhostname` returns every local address, including container bridges.
+/// Whether a name with the addresses `found` is an alias of this machine's `own_name`, as in the line `127.0.1.1 par1 web` of
+/// /etc/hosts. It must have only loopback addresses, and share one with `own_name`.
+fn is_alias_of(own_name: &str, found: &[IpAddr]) -> bool {
+    found.iter().all(IpAddr::is_loopback)
+        && look_up(own_name).is_ok_and(|own_addresses| found.iter().any(|ip| own_addresses.contains(ip)))
+}
+
+/// The addresses to print, without duplicates.
+///
+/// If the name is this machine's own, its local addresses come first, and then [`THIS_MACHINE`]. That is no real
+/// address. It tells the daemon that those before it belong to this machine. There may be many, because systemd's
+/// `myhostname` returns every local address, including those of container bridges.
 fn in_order(found: Vec<IpAddr>, is_own_name: bool) -> Vec<IpAddr> {
     let (mut own, mut others) = (Vec::new(), Vec::new());
-    // DNS filters return 0.0.0.0 for blocked names. One name may resolve to all servers.
+    // 0.0.0.0 is dropped, because DNS filters return it for blocked names. One name may resolve to all servers, so the
+    // limit is the number of members.
     for ip in found.into_iter().filter(|ip| !ip.is_unspecified()) {
         let list = if is_own_name && (ip.is_loopback() || is_own(ip)) { &mut own } else { &mut others };
         if !list.contains(&ip) && list.len() < MEMBERS_MAX {
@@ -81,6 +91,7 @@ fn by_getent(program: &str, host: &str) -> Option<Result<Vec<IpAddr>, String>> {
 /// The exit code of getent(1) for an unknown key.
 const NOT_FOUND: i32 = 2;
 
+/// Looks the host up with the C library. The standard library needs a port for that, which is ignored.
 fn by_libc(host: &str) -> Result<Vec<IpAddr>, String> {
     let found = (host, 0u16).to_socket_addrs().map_err(|error| {
         let text = error.to_string();

@@ -1,8 +1,9 @@
 //! `picored __store …`: reads and writes files for the daemon.
 //!
-//! The first argument names the job: writing the log, the history or the keys, removing the socket, trying a file, or
-//! reading the configuration or a secret. Without such a word, it writes the state file. A read goes through
-//! [`Disk::Noted`], which records its results as *notes*. The daemon can replay them, and so never touches the disk itself.
+//! The first argument names the task, and [`run`] lists them. If it names none, the task is to write the state file.
+//!
+//! A read goes through [`Disk::Noted`], which records the result of each file access. These records are the *notes*,
+//! which this child prints. The daemon can then run the same code on the notes, and so never touches the disk itself.
 
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
@@ -25,7 +26,7 @@ use crate::driver::tasks::control::{SOCKET, remove_file};
 use crate::encoding::packed;
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
 
-/// Performs a file operation for the daemon, whose event loop must not block on a disk.
+/// Performs a file operation for the daemon, whose event loop must not block on a disk. Returns the exit code.
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     // Do not receive the terminal's signals.
     let _ = rustix::process::setsid();
@@ -35,16 +36,20 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     core::mem::forget(signal_hook_mio::v1_0::Signals::new(ends));
     let first = args.next().unwrap_or_default();
     match first.to_str() {
+        // Write the daemon's log.
         Some(LOG) => logwriter::run(args),
+        // Remove the control socket's file.
         Some(SOCKET) => remove_file(args),
         Some(TRY) => try_file(args),
         Some(READ) => return read(args),
+        // Read one file of secrets.
         Some(SECRETS) => {
             let path = args.next().unwrap_or_default();
             let mut disk = Disk::Noted(Vec::new());
             let _ = disk.ask(|| files::read_secret(&path.to_string_lossy()));
             return print_notes(disk);
         }
+        // Write the history of uptime, or answer a peer's request for it.
         Some(HISTORY) => return history::run(args),
         Some(KEYS) => return write_keys(args),
         _ => return store_state([first].into_iter().chain(args)),
@@ -52,25 +57,31 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     0
 }
 
-/// Opens `log FILE` or `state FILE` as the daemon will, to find out whether that blocks.
+/// Opens a file as the daemon will, to find out whether that blocks. The arguments are `log FILE` or `state FILE`.
 fn try_file(mut args: impl Iterator<Item = OsString>) {
     let (what, path) = (args.next(), PathBuf::from(args.next().unwrap_or_default()));
     match what {
-        Some(what) if what == LOG && is_pipe(&path) => {} // closing it would end its reader
+        // A log that is a pipe is not tried, because closing it again would end the program that reads from it.
+        Some(what) if what == LOG && is_pipe(&path) => {}
+        // The second argument is the log's size limit, which does not matter here.
         Some(what) if what == LOG => drop(LogFile::open(&path, u64::MAX)),
         _ => lock::try_file(&path),
     }
 }
 
-/// Loads the configuration for a reload. The arguments are its path, the log that the daemon has open, the path of the
-/// program, and the daemon's build. If that program is the same build, the daemon gets the parsed configuration in packed
-/// form. After an upgrade it might misread that, so it gets the notes, and parses them itself.
+/// Loads the configuration for a reload. The arguments are its path, the path of the log that the daemon has open, the
+/// path of picored's program, and a text that identifies the daemon's build.
+///
+/// If the program is still that build, this prints the parsed configuration in a binary (*packed*) form. After an
+/// upgrade, the running daemon might misread that form. It then gets the notes instead, and parses the configuration
+/// itself.
 fn read(mut args: impl Iterator<Item = OsString>) -> u8 {
     let mut word = || args.next().unwrap_or_default();
     let (path, open_log) = (PathBuf::from(word()), word());
     let (program, daemon_build) = (PathBuf::from(word()), word());
 
     let mut disk = Disk::Noted(Vec::new());
+    // If the configuration names another log file, `try_log` tests that it can be opened.
     let loaded = files::load_from(&path, &mut disk)
         .map(|config| NewConfig::try_log(config, &open_log.to_string_lossy(), &mut disk))
         .map_err(|error| error.kind);
@@ -87,16 +98,18 @@ fn print_notes(disk: Disk) -> u8 {
     }
 }
 
+/// Prints the bytes, and returns the exit code.
 fn print_bytes(bytes: &[u8]) -> u8 {
     u8::from(io::stdout().write_all(bytes).is_err())
 }
 
-/// Writes the key file `FILE`. Standard input holds the new keys, a NUL and the expected old keys.
+/// Writes the file of gossip keys that the argument names. Standard input has the new keys, a NUL, and the keys that
+/// the daemon expects to be in the file now.
 fn write_keys(mut args: impl Iterator<Item = OsString>) -> u8 {
     let mut text = String::new();
     let _ = io::stdin().take(CONFIG_FILE_MAX as u64).read_to_string(&mut text);
     let Some((keys, known)) = text.split_once('\0') else { return 1 };
-    // `parse_file` rejects an empty list.
+    // `parse_file` rejects an empty list, so its error is taken to mean no keys.
     let ring = |text| keys::parse_file(text).unwrap_or_default();
     let path = PathBuf::from(args.next().unwrap_or_default());
     report_write(keyfile::write(&path, &ring(keys), &ring(known)))
@@ -114,8 +127,9 @@ fn report_write(written: Result<Option<String>, String>) -> u8 {
     code
 }
 
-/// Writes the state on standard input to its file. The arguments are `DAEMON LENGTH UNREAD PATH`: the daemon's process ID,
-/// the state's length in bytes, and `true` if the daemon could not read the old file, which must then not be overwritten.
+/// Writes the state on standard input to its file. The arguments are `DAEMON LENGTH UNREAD PATH`. `DAEMON` is the
+/// daemon's process ID, and `LENGTH` the state's length in bytes. `UNREAD` is `true` if the daemon could not read the
+/// old file, which must then not be overwritten.
 fn store_state(mut args: impl Iterator<Item = OsString>) -> u8 {
     // Die with the daemon, so that this process cannot overwrite its successor's state.
     let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));

@@ -1,4 +1,5 @@
-//! `picored __version PATH` prints the digest of the file that tells an app's version.
+//! `picored __version PATH` prints the *digest*, a hash, of the file that tells an app's version. The servers compare
+//! their digests to find one that has missed a release.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -9,10 +10,12 @@ use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::limits::HTTP_BODY_MAX;
 
+/// Prints the digest or the error, and returns the exit code.
 pub fn run(path: &Path) -> u8 {
     print_or_fail(digest(path).map_err(|error| format!("{}: {error}", path.display())), exit::REFUSED)
 }
 
+/// The digest of the file's first [`HTTP_BODY_MAX`] bytes.
 fn digest(path: &Path) -> io::Result<String> {
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("not a regular file"));

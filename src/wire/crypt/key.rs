@@ -22,7 +22,7 @@ pub struct Key {
     cipher: Cipher,
 }
 
-// Boxed: the expanded keys are of different sizes, up to a KiB, and there are few of them.
+/// The key, prepared for AES. Each variant is boxed, because they differ in size and take up to a KiB.
 #[derive(Clone)]
 enum Cipher {
     Aes128(Box<Aes128Gcm>),
@@ -54,6 +54,7 @@ impl Key {
         tag.iter().take(4).map(|byte| format!("{byte:02x}")).collect()
     }
 
+    /// Encrypts `text` in place, and returns its tag.
     pub(super) fn encrypt(&self, nonce: &[u8; 12], aad: &[u8], text: &mut [u8]) -> [u8; TAG] {
         let nonce = Array::from(*nonce);
         let tag = match &self.cipher {
@@ -64,7 +65,7 @@ impl Key {
         tag.expect("only 64 GiB and more are too much for GCM").into()
     }
 
-    /// Leaves `text` unchanged unless the tag verifies.
+    /// Decrypts `text` in place, and returns whether the tag was right. If it was not, `text` stays unchanged.
     pub(super) fn decrypt(&self, nonce: &[u8; 12], aad: &[u8], text: &mut [u8], tag: &[u8; TAG]) -> bool {
         let (nonce, tag) = (Array::from(*nonce), Array::from(*tag));
         let result = match &self.cipher {
@@ -90,6 +91,7 @@ impl PartialEq for Key {
 
 impl Eq for Key {}
 
+// A key is a part of the configuration, which a child parses and hands to the daemon in a binary (*packed*) form.
 impl Pack for Key {
     fn pack(&self, packer: &mut Packer) {
         packer.bytes(&self.bytes);
@@ -97,6 +99,8 @@ impl Pack for Key {
 
     fn unpack(unpacker: &mut Unpacker<'_>) -> Self {
         Self::new(unpacker.bytes()).unwrap_or_else(|| {
+            // The data is damaged. A key must still be returned, so this marks the whole unpacking as failed and
+            // returns a dummy.
             unpacker.fail();
             Self::new(&[0; 16]).expect("AES-128 has keys of 16 bytes")
         })

@@ -10,12 +10,13 @@ use super::key::Key;
 use crate::encoding::packed::packed;
 use crate::limits::KEYS_MAX;
 
-/// The keys of this node: the first encrypts, all decrypt. No keys: nothing is encrypted.
+/// The keys of this node. The first encrypts, and all decrypt. If there are none, gossip is not encrypted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyRing {
     pub keys: Vec<Key>,
 }
 
+// Lets the child that parses the configuration hand the ring to the daemon.
 packed! {
     struct KeyRing { keys }
 }
@@ -38,7 +39,7 @@ impl KeyRing {
         Ok(true)
     }
 
-    /// Lets an installed key encrypt.
+    /// Moves an installed key to the front, so that it encrypts from now on.
     pub fn make_primary(&mut self, bytes: &[u8]) -> Result<bool, KeyError> {
         let at = self.position(bytes).ok_or(KeyError::Unknown)?;
         let key = self.keys.remove(at);
@@ -66,13 +67,13 @@ impl KeyRing {
 /// Why a key change was refused. `serf keys` shows the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyError {
-    /// Neither 16 nor 24 nor 32 bytes.
+    /// The key does not have 16, 24 or 32 bytes.
     Length,
     /// The ring already has [`KEYS_MAX`] keys.
     Full,
     /// The key is not installed.
     Unknown,
-    /// The one that encrypts cannot be removed.
+    /// The key is the primary one, which cannot be removed.
     Primary,
 }
 

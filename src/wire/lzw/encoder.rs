@@ -1,19 +1,28 @@
 //! The LZW encoder. We use the `weezl` crate only to decode.
 //!
-//! weezl grows its table through several sizes for each packet. musl notices which sizes are freed often, and then keeps
-//! up to 50 KiB resident for each of them. This table is one mapping, which is gone after the call.
+//! LZW gives a number, a *code*, to each string of bytes that it has seen, and writes the code of the longest known
+//! string in place of that string.
+//!
+//! weezl's encoder would cost memory. It grows its table through several sizes for each packet, and musl's allocator
+//! then keeps up to 50 KiB resident for each of those sizes. The table here is one memory mapping, which is gone after
+//! the call.
 
 use crate::collections::{long_buffer, passing_buffer};
 
 /// The code that resets the table. The codes below it stand for one byte each.
 const CLEAR: u32 = 256;
+/// The code that ends the data.
 const END: u32 = 257;
+/// The first code that is given to a string of several bytes.
 const FIRST_FREE: u32 = 258;
-/// The length of a code, in bits.
+/// The length of a code in bits, at the start. It grows with the table.
 const WIDTH_MIN: u32 = 9;
+/// The greatest length of a code, in bits.
 const WIDTH_MAX: u32 = 12;
+/// The number of possible codes.
 const CODES_MAX: u32 = 1 << WIDTH_MAX;
 
+/// Compresses `body`.
 pub fn deflate(body: &[u8]) -> Vec<u8> {
     let mut out =
         BitWriter { bytes: passing_buffer(body.len() / 2), bits: 0, bit_count: 0, width: WIDTH_MIN };
@@ -21,6 +30,8 @@ pub fn deflate(body: &[u8]) -> Vec<u8> {
     let Some((&first, rest)) = body.split_first() else { return out.finish() };
 
     let mut table = CodeTable::for_len(body.len());
+    // `prefix` is the code of the bytes that were read and not yet written. It grows while the table knows the longer
+    // string.
     let mut prefix = u32::from(first);
     for &byte in rest {
         if let Some(code) = table.find_or_add(prefix, byte) {
@@ -32,6 +43,7 @@ pub fn deflate(body: &[u8]) -> Vec<u8> {
         out.make_room_for(table.next_code - 1);
         prefix = byte.into();
 
+        // The table is full, so both sides start again with an empty one.
         if table.next_code > CODES_MAX {
             out.write(CLEAR);
             out.width = WIDTH_MIN;
@@ -40,15 +52,17 @@ pub fn deflate(body: &[u8]) -> Vec<u8> {
     }
 
     out.write(prefix);
-    // The decoder adds a code after the last one too.
+    // The decoder adds an entry to its table after the last code too, so it may expect the end code to be wider.
     out.make_room_for(table.next_code);
     out.finish()
 }
 
 /// The strings that have a code, in a hash table with linear probing.
 struct CodeTable {
-    /// Each holds the code of the string's prefix, its last byte, and its own code. Zero is a free slot.
+    /// Each slot packs three numbers, from the highest bits down: the code of the string without its last byte (12
+    /// bits), that last byte (8 bits), and the string's own code (12 bits). Zero is a free slot.
     slots: Vec<u32>,
+    /// The code that the next new string gets.
     next_code: u32,
 }
 
@@ -93,7 +107,9 @@ struct BitWriter {
     bytes: Vec<u8>,
     /// The bits that do not fill a byte yet.
     bits: u32,
+    /// The number of bits in `bits`.
     bit_count: u32,
+    /// The current length of a code, in bits.
     width: u32,
 }
 
@@ -115,6 +131,7 @@ impl BitWriter {
         }
     }
 
+    /// Writes the end code, and returns all bytes.
     fn finish(mut self) -> Vec<u8> {
         self.write(END);
         if self.bit_count > 0 {

@@ -6,8 +6,9 @@ use rmp::Marker;
 
 /// What follows the marker and the length of a value.
 enum Contents {
+    /// This many bytes of data.
     Bytes(u64),
-    /// The elements of an array, or the keys and values of a map.
+    /// This many further values: the elements of an array, or the keys and values of a map.
     Values(u64),
 }
 
@@ -18,6 +19,7 @@ impl Reader<'_> {
         let mut left: u64 = 1;
         while left > 0 {
             left -= 1;
+            // Each value counts against the reader's limit.
             self.count()?;
             match self.contents()? {
                 Contents::Bytes(len) => {
@@ -42,7 +44,8 @@ impl Reader<'_> {
             Marker::Str8 | Marker::Bin8 => Bytes(self.big_endian(1)?),
             Marker::Str16 | Marker::Bin16 => Bytes(self.big_endian(2)?),
             Marker::Str32 | Marker::Bin32 => Bytes(self.big_endian(4)?),
-            // The type byte of an extension counts with its data.
+            // An extension has a type byte before its data, so each of these is one byte longer than its marker or its
+            // length says.
             Marker::FixExt1 => Bytes(2),
             Marker::FixExt2 => Bytes(3),
             Marker::FixExt4 => Bytes(5),

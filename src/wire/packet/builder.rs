@@ -9,12 +9,13 @@ use crate::wire::crc::crc32;
 use crate::wire::crypt::HEAD;
 use crate::wire::{COMPOUND, CRC, Message, lzw};
 
-/// Collects the messages of one datagram. Reused, so that sending allocates nothing in the long run.
+/// Collects the messages of one datagram. One builder is used again and again, so that sending soon needs no more
+/// allocations.
 #[derive(Default)]
 pub struct Builder {
     /// All messages, one after the other.
     pub(super) bytes: Vec<u8>,
-    /// The length of each.
+    /// The length of each message in `bytes`.
     pub(super) lengths: Vec<u16>,
 }
 
@@ -25,15 +26,15 @@ impl Builder {
         self.lengths.clear();
     }
 
-    /// Adds one encoded message; check [`Builder::room`] first. Skips a message beyond the part limit, and an empty
-    /// one, which would crash old peers.
+    /// Adds one encoded message. The caller must check [`Builder::room`] first. The message is dropped if the compound
+    /// has its most parts already, or if it is empty, which would crash old peers.
     pub fn push(&mut self, message: &[u8]) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(message);
         self.close_part(start);
     }
 
-    /// Adds one message.
+    /// Like [`Builder::push`], but encodes the message first.
     pub fn push_message(&mut self, message: &Message<'_>) {
         let start = self.bytes.len();
         message.encode(&mut self.bytes);
@@ -44,13 +45,14 @@ impl Builder {
         self.lengths.is_empty()
     }
 
-    /// Returns the longest message that still fits [`crate::limits::PACKET_OUT_MAX`] with all headers, or 0 once
-    /// there are [`crate::limits::COMPOUND_PARTS_MAX`] parts.
+    /// The length of the longest message that can still be added, so that the datagram with all its headers stays
+    /// within [`PACKET_OUT_MAX`]. It is 0 once there are [`COMPOUND_PARTS_MAX`] messages.
     pub fn room(&self, envelope: &Envelope) -> usize {
         let parts = self.lengths.len() + 1;
         if parts > COMPOUND_PARTS_MAX {
             return 0;
         }
+        // The headers of a compound and of the label each begin with two bytes: the type, and a count or length.
         let compound = if parts == 1 { 0 } else { 2 + 2 * parts };
         let label = if envelope.label.is_empty() { 0 } else { 2 + envelope.label().len() };
         let headers = label + envelope.keys.overhead() + CRC_HEAD + compound;
@@ -91,6 +93,8 @@ impl Builder {
         }
     }
 
+    /// Records the length of the message that was just appended at `start`. It removes the message again if that is
+    /// empty or too long, or if there are too many.
     fn close_part(&mut self, start: usize) {
         match u16::try_from(self.bytes.len() - start) {
             Ok(len) if len > 0 && self.lengths.len() < COMPOUND_PARTS_MAX => self.lengths.push(len),
@@ -98,6 +102,7 @@ impl Builder {
         }
     }
 
+    /// Appends the only message, or a compound of all.
     fn write_body(&self, out: &mut Vec<u8>) {
         if self.lengths.len() > 1 {
             out.extend_from_slice(&[COMPOUND, self.lengths.len() as u8]);
@@ -109,7 +114,7 @@ impl Builder {
     }
 }
 
-/// Puts `out[start..]` into a compress message if that is strictly shorter.
+/// Replaces `out[start..]` with a compressed message that contains it, if that is shorter.
 fn compress_if_shorter(out: &mut Vec<u8>, start: usize) {
     let mut compressed = Vec::new();
     lzw::write(&out[start..], &mut compressed);

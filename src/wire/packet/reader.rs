@@ -17,10 +17,10 @@ use crate::wire::{COMPOUND, COMPRESSED, CRC, Error, Message, lzw};
 /// The capacity that the scratch buffer keeps between packets. A normal packet inflates to less.
 const SCRATCH_KEPT: usize = 4 * 1024;
 
-/// Unwraps `packet` in place and passes each message to `each`.
+/// Unwraps `packet` in place, and passes each message to `each`. `envelope` has the label and the keys to expect.
 ///
-/// An error in the whole packet is returned; an error in one part goes to `each`. `scratch` receives the
-/// decompressed data, at most [`crate::limits::PACKET_IN_MAX`] bytes.
+/// An error that concerns the whole packet is returned. An error in one part of a compound goes to `each` instead.
+/// `scratch` is a buffer for the inflated data, which may have at most [`PACKET_IN_MAX`] bytes.
 pub fn open(
     envelope: &Envelope,
     packet: &mut [u8],
@@ -41,10 +41,12 @@ pub fn open(
     let messages_left = MESSAGES_PER_PACKET_MAX;
     let inflations_left = INFLATED_PARTS_MAX;
     let mut walk = Walk { packet: body, scratch, each, messages_left, inflations_left };
+    // Begin with the whole body, which lies within no wrapper.
     walk.dispatch(&PacketPart { inflated: false, range: 0..body.len() }, 0)
 }
 
-/// Checks the CRC header if there is one, and takes it off. This happens once, outermost only.
+/// Checks the CRC header if there is one, and returns what follows it. A CRC is accepted only here, and not inside a
+/// wrapper.
 fn check_crc(bytes: &[u8]) -> Result<&[u8], Error> {
     let Some((&CRC, rest)) = bytes.split_first() else { return Ok(bytes) };
     let (expected, body) = rest.split_first_chunk().ok_or(Error::Truncated)?;
@@ -53,22 +55,27 @@ fn check_crc(bytes: &[u8]) -> Result<&[u8], Error> {
 
 /// One walk through the compound and compressed wrappers of a packet.
 struct Walk<'w> {
+    /// The packet after decryption, without its label and CRC.
     packet: &'w [u8],
+    /// The data that has been inflated so far.
     scratch: &'w mut Vec<u8>,
+    /// Gets each message, and each error in a part.
     each: &'w mut dyn FnMut(Result<Message<'_>, Error>),
+    /// How many more messages the packet may have. A part with an error counts too.
     messages_left: usize,
+    /// How many more compressed messages the packet may have.
     inflations_left: usize,
 }
 
 /// The position of a part. A slice would not work, because the scratch buffer grows while its parts are read.
 struct PacketPart {
-    /// In the scratch buffer, not in the packet.
+    /// Set if `range` refers to the scratch buffer. Otherwise it refers to the packet.
     inflated: bool,
     range: Range<usize>,
 }
 
 impl PacketPart {
-    /// The part's bytes. Takes both buffers rather than the walk, so that only they are borrowed.
+    /// The part's bytes, from whichever of the two buffers has them.
     fn of<'b>(&self, packet: &'b [u8], scratch: &'b [u8]) -> &'b [u8] {
         let whole = if self.inflated { scratch } else { packet };
         whole.get(self.range.clone()).unwrap_or_default()
@@ -123,13 +130,15 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// Inflates onto the end of the scratch buffer, so that one size limit covers the whole packet.
+    /// Inflates a compressed message, and dispatches its content. That is appended to the scratch buffer, so that one
+    /// size limit covers the whole packet.
     fn compressed(&mut self, part: &PacketPart, depth: usize) -> Result<(), Error> {
         self.inflations_left = self.inflations_left.checked_sub(1).ok_or(Error::TooDeep)?;
         let start = self.scratch.len();
         let input = if part.inflated {
             let buf = read_compressed(part.of(&[], self.scratch))?;
-            // `buf` is empty or lies in the scratch buffer. Convert it to a range to end the borrow.
+            // The compressed bytes lie in the scratch buffer, which `inflate` must borrow mutably. So they are passed
+            // as a range. If `buf` is empty, it may point anywhere, but then the range is empty too.
             let offset = (buf.as_ptr() as usize).wrapping_sub(self.scratch.as_ptr() as usize);
             Input::Within(offset..offset.saturating_add(buf.len()))
         } else {
@@ -141,7 +150,7 @@ impl Walk<'_> {
     }
 }
 
-/// The compressed bytes in a compress message, type byte included.
+/// Takes a compressed message that begins with its type byte, and returns the LZW data in it.
 fn read_compressed(bytes: &[u8]) -> Result<&[u8], Error> {
     lzw::read_map(&mut Reader::new(bytes.get(1..).unwrap_or_default()))
 }

@@ -7,7 +7,7 @@ use crate::wire::structs::field;
 
 /// The byte that precedes the map of tags in the metadata.
 const TAGS: u8 = 0xFF;
-/// Metadata with an empty map.
+/// The metadata of a member without tags. 0x80 is MessagePack's empty map.
 pub const NO_TAGS: &[u8] = &[TAGS, 0x80];
 
 /// Iterates over the tags in a member's metadata, and stops at the first malformed one. As in Serf, metadata
@@ -18,7 +18,8 @@ pub fn raw_tags(meta: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let mut reader = Reader::new(map.unwrap_or_default());
     let mut left = reader.map().unwrap_or(0);
 
-    // Each pass reads every member's tags many times, and a build for size does not inline iterator adapters.
+    // This is one closure instead of a chain of iterator adapters, for speed. Each pass reads every member's tags many
+    // times, and a build that is optimized for size would not inline the adapters.
     core::iter::from_fn(move || {
         if left == 0 {
             return role.take();
@@ -54,7 +55,8 @@ pub fn tag<'a>(meta: &'a [u8], name: &str) -> Option<&'a str> {
     tag_by_parts(meta, name, "")
 }
 
-/// Like [`tag`], for the name that consists of `start` followed by `rest`.
+/// Like [`tag`], for the name that consists of `start` followed by `rest`. The caller thus need not allocate a name
+/// such as `a.web`.
 pub fn tag_by_parts<'a>(meta: &'a [u8], start: &str, rest: &str) -> Option<&'a str> {
     let mut found = None;
     for (name, value) in raw_tags(meta) {
@@ -67,7 +69,7 @@ pub fn tag_by_parts<'a>(meta: &'a [u8], start: &str, rest: &str) -> Option<&'a s
     found
 }
 
-/// Metadata that holds `tags` (0xFF and a map, in the order given).
+/// Encodes the tags as metadata, in the order in which they are given.
 pub fn encode_tags<'a>(tags: impl ExactSizeIterator<Item = (&'a str, &'a str)>) -> Vec<u8> {
     let mut out = vec![TAGS];
     msgpack::write_map(&mut out, tags.len());

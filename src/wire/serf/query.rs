@@ -9,15 +9,15 @@ use crate::wire::Error;
 use crate::wire::msgpack::{self, Reader};
 use crate::wire::structs::{Value, go_struct};
 
-// Kinds of filters.
+/// The first byte of a filter that lists node names. Serf's other kind of filter tests a tag.
 const FILTER_NODES: u8 = 0;
-// Flags of a query, besides `FLAG_ACK`.
+/// The bit in a query's `flags` that tells its receivers not to gossip it on.
 const FLAG_DO_NOT_PASS_ON: u32 = 2;
 
 go_struct! {
     /// A user event, as sent by `serf event`.
     pub struct UserEvent<'a> {
-        /// Whether events of one name may be merged.
+        /// Whether a receiver may keep only the latest of several events with this name.
         pub coalesce as "CC": bool,
         pub ltime as "LTime": u64,
         pub name as "Name": &'a str,
@@ -26,37 +26,47 @@ go_struct! {
 }
 
 go_struct! {
-    /// A query. `Timeout` and `RelayFactor` are not read, because picored answers directly and at once.
+    /// A query. Its fields `Timeout` and `RelayFactor` are not read, because picored answers at once, and straight to
+    /// the sender.
     pub struct Query<'a> {
-        /// Where the answers go: 4 or 16 bytes, and a port.
+        /// The IP address to which the answers go, in 4 or 16 bytes.
         pub addr as "Addr": &'a [u8],
         filters as "Filters": Filters<'a>,
+        /// See [`Query::wants_ack`] and [`Query::is_passed_on`].
         pub flags as "Flags": u32,
-        /// With `ltime` it is the query's identity.
+        /// A number that identifies the query, together with `ltime`.
         pub id as "ID": u32,
         pub ltime as "LTime": u64,
         pub name as "Name": &'a str,
         pub payload as "Payload": &'a [u8],
+        /// The port to which the answers go.
         pub port as "Port": u16,
+        /// The name of the node that asks.
         pub source_node as "SourceNode": &'a str,
     }
 }
 
 impl Query<'_> {
+    /// Whether the sender wants each receiver to confirm that the query has arrived.
     pub fn wants_ack(&self) -> bool {
         self.flags & FLAG_ACK != 0
     }
 
+    /// Whether the receivers gossip the query on to other members.
     pub fn is_passed_on(&self) -> bool {
         self.flags & FLAG_DO_NOT_PASS_ON == 0
     }
 
-    /// Whether all filters match `node`. Tag filters need regular expressions and never match here. Not answering
-    /// is safer than answering a query meant for others.
+    /// Whether the query is meant for `node`, because all its filters match.
+    ///
+    /// A filter on a tag would need regular expressions, which picored lacks, so it never matches here. Not answering
+    /// is safer than answering a query that is meant for others.
     pub fn asks(&self, node: &str) -> bool {
         self.meets_filters(node).unwrap_or(false)
     }
 
+    /// Like [`Query::asks`], but fails if a filter is malformed. Each filter is a byte for its kind, and then an array
+    /// of names.
     fn meets_filters(&self, node: &str) -> Result<bool, Error> {
         if self.filters.0.is_empty() {
             return Ok(true);
@@ -83,6 +93,7 @@ struct Filters<'a>(&'a [u8]);
 
 impl<'a> Value<'a> for Filters<'a> {
     fn read(reader: &mut Reader<'a>) -> Result<Self, Error> {
+        // Skip the array, and keep the bytes that were skipped.
         let mut before = reader.clone();
         reader.skip()?;
         before.take(before.rest().len() - reader.rest().len()).map(Self)
@@ -104,6 +115,7 @@ pub struct Relay<'a> {
 }
 
 impl<'a> Relay<'a> {
+    /// Reads a map whose `DestAddr` is a map with `IP` and `Port`. All bytes after that are the message to forward.
     pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, Error> {
         let mut relay = Self::default();
         let mut address = |key: &[u8], value: &mut Reader<'a>| {

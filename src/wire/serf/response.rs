@@ -15,21 +15,23 @@ const CONFLICT_RESPONSE: u8 = 6;
 const KEY_REQUEST: u8 = 7;
 const KEY_RESPONSE: u8 = 8;
 
-/// A response to a query, or with `ack` only its acknowledgement.
+/// A response to a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueryResponse<'a> {
     pub ltime: u64,
     pub id: u32,
     /// The responding node.
     pub from: &'a str,
+    /// Set if this only confirms that the query has arrived, and is not the answer.
     pub ack: bool,
     pub payload: &'a [u8],
 }
 
 impl QueryResponse<'_> {
-    /// Appends the payload of a user message.
+    /// Appends the response, as the payload of one of memberlist's user messages, which carry all of Serf's.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(QUERY_RESPONSE);
+        // The second argument is the number of fields that follow.
         msgpack::write_map(out, 5);
         field(out, "Flags", if self.ack { FLAG_ACK } else { 0 });
         field(out, "From", self.from);
@@ -39,7 +41,7 @@ impl QueryResponse<'_> {
     }
 }
 
-/// Serf's member status.
+/// The state of a member, with the numbers that Serf uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     Alive = 1,
@@ -47,21 +49,25 @@ pub enum Status {
     Failed = 4,
 }
 
-/// A member in the form of Serf's `Member` struct.
+/// The description of a member, with which a node answers the question of who owns a name. It is Serf's `Member`
+/// struct.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
     pub name: &'a str,
-    /// 4 or 16 bytes.
+    /// The member's IP address, in 4 or 16 bytes.
     pub addr: &'a [u8],
     pub port: u16,
+    /// The member's encoded tags.
     pub meta: &'a [u8],
     pub status: Status,
+    /// The versions of the protocols that the member speaks.
     pub vsn: Vsn,
 }
 
 impl Record<'_> {
-    /// Encodes the payload of a response to `_serf_conflict`.
+    /// Encodes the payload of a response to `_serf_conflict`, the query that asks who owns a name.
     pub fn conflict_response(&self) -> Vec<u8> {
+        // `protocol` is memberlist's protocol, and `delegate` is Serf's.
         let [protocol_min, protocol_max, protocol, delegate_min, delegate_max, delegate] = self.vsn;
         let mut out = vec![CONFLICT_RESPONSE];
         msgpack::write_map(&mut out, 11);
@@ -88,8 +94,9 @@ pub fn requested_key(payload: &[u8]) -> Result<&[u8], Error> {
     read_field(&mut Reader::new(body), "Key", Reader::bytes)
 }
 
-/// Encodes the payload of a response to a key query. `keys` is the ring with the primary key first, or empty if the
-/// query did not ask for it.
+/// Encodes the payload of a response to a query about keys. `result` says whether the request has succeeded, and
+/// `message` is a text for the operator. `keys` has this node's keys with the one that encrypts first, or is empty if
+/// the query did not ask for them.
 pub fn key_response(result: bool, message: &str, keys: &[Key]) -> Vec<u8> {
     let text = |key: &Key| base64::encode(key.bytes());
     let mut out = vec![KEY_RESPONSE];

@@ -12,9 +12,13 @@ use crate::wire::structs::field;
 /// The parts of Serf's push/pull user state that picored uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserState<'a> {
+    /// The sender's Lamport time for intents.
     pub ltime: u64,
+    /// The sender's Lamport time for user events.
     pub event_ltime: u64,
+    /// The sender's Lamport time for queries.
     pub query_ltime: u64,
+    /// The names of the members that have left on purpose.
     pub left_members: Vec<&'a str>,
     /// Each member's name, with the Lamport time of its latest intent.
     pub status_ltimes: Vec<(&'a str, u64)>,
@@ -46,6 +50,7 @@ impl<'a> UserState<'a> {
     /// Appends the user state, without any events.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(PUSH_PULL);
+        // Six fields follow.
         msgpack::write_map(out, 6);
         field(out, "EventLTime", self.event_ltime);
         msgpack::write_str(out, "Events");
@@ -65,11 +70,13 @@ fn read_names<'a>(value: &mut Reader<'a>) -> Result<Vec<&'a str>, Error> {
     (0..bounded(value.array()?)?).map(|_| value.str()).collect()
 }
 
+/// Reads a map from names to Lamport times. Nil counts as an empty map.
 fn read_ltimes<'a>(value: &mut Reader<'a>) -> Result<Vec<(&'a str, u64)>, Error> {
     let count = if value.nil() { 0 } else { bounded(value.map()?)? };
     (0..count).map(|_| Ok((value.str()?, value.uint()?))).collect()
 }
 
+/// Returns the length of a list, or fails if it is above [`STREAM_NODES_MAX`].
 fn bounded(count: u32) -> Result<u32, Error> {
     if count as usize <= STREAM_NODES_MAX { Ok(count) } else { Err(Error::TooLong) }
 }

@@ -10,12 +10,13 @@ use super::message::{NodeState, PushPullHead, read_error, read_user_head};
 use crate::limits::STREAM_VALUES_MAX;
 use crate::wire::{ACK, Ack, ERROR, Error, PING, PUSH_PULL, Ping, RECORDS, USER};
 
-/// How much of a plain message is there.
+/// How far a plain message, which is neither encrypted nor compressed, has been parsed.
 #[derive(Clone, Copy)]
 pub(super) enum MessageProgress {
     /// The type byte and the first map are not complete yet.
     Head,
-    /// Push/pull: `nodes` more node states from `at` on, then `user_state` bytes.
+    /// The message is a push/pull. From the position `at` on, `nodes` member states are still to be read. Then
+    /// `user_state` bytes follow.
     Nodes { at: usize, nodes: usize, user_state: usize },
     /// The message's length is known: it is complete once `end` bytes are there.
     Rest { end: usize },
@@ -32,7 +33,8 @@ pub(super) fn check_complete(bytes: &[u8]) -> Result<(), Error> {
     }
 }
 
-/// Reads the next structure of a message, to find where it ends.
+/// Reads the next structure of the message in `bytes`, and returns the new progress. It fails with [`Error::Truncated`]
+/// if that structure has not arrived completely.
 pub(super) fn advance(bytes: &[u8], progress: MessageProgress) -> Result<MessageProgress, Error> {
     match progress {
         MessageProgress::Head => advance_head(bytes),
@@ -59,6 +61,7 @@ fn advance_head(bytes: &[u8]) -> Result<MessageProgress, Error> {
         PING => Ping::read(&mut reader).map(drop)?,
         ACK => Ack::read(&mut reader).map(drop)?,
         ERROR => read_error(&mut reader).map(drop)?,
+        // These two have a header with the length of the bytes that follow.
         USER | RECORDS => payload_len = read_user_head(&mut reader)?,
         PUSH_PULL => {
             let head = PushPullHead::read(&mut reader)?;

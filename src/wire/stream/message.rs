@@ -19,23 +19,28 @@ pub enum WireState {
     Suspect = 1,
     Dead = 2,
     Left = 3,
-    /// Anything else; ignored by the merge.
+    /// Any other number. The receiver ignores such a member.
     Unknown = 4,
 }
 
 go_struct! {
     /// One member in a push/pull.
     pub struct NodeState<'a> {
+        /// The member's IP address, in 4 or 16 bytes.
         pub addr as "Addr": &'a [u8],
+        /// A counter that the member raises to deny that it is suspect or dead.
         pub incarnation as "Incarnation": u32,
+        /// The member's encoded tags.
         pub meta as "Meta": &'a [u8],
         pub name as "Name": &'a str,
         pub port as "Port": u16,
         pub state as "State": WireState,
-        /// All of the member's tags, if they do not fit into `meta`. Only picored knows this field. It is empty if `meta`
-        /// announces such tags and the sender lacks them.
+        /// All of the member's tags, if they are too long for `meta`. Only picored knows this field.
+        ///
+        /// It is `None` if the tags fit into `meta`. It is `Some`, but empty, if they do not fit and the sender has not
+        /// got them yet.
         pub long_tags as "Tags": Option<&'a [u8]>,
-        /// Six bytes, or empty.
+        /// The six bytes with the member's protocol versions, or none.
         pub vsn as "Vsn": &'a [u8] where checked_vsn,
     }
 }
@@ -53,7 +58,7 @@ impl Value<'_> for WireState {
 }
 
 impl<'a> NodeState<'a> {
-    /// Returns the alive message with the same fields, whatever the state is.
+    /// The same facts in the form of an `Alive` message, even if this member's state is another.
     pub fn as_alive(&self) -> Alive<'a> {
         let Self { name, addr, port, incarnation, meta, vsn, .. } = *self;
         Alive { node: name, addr, port, incarnation, meta, vsn }
@@ -63,6 +68,7 @@ impl<'a> NodeState<'a> {
 /// A complete push/pull, request or reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PushPull<'a> {
+    /// Set if the exchange is made to join a cluster, and is not a periodic one.
     pub join: bool,
     pub nodes: Vec<NodeState<'a>>,
     pub user_state: &'a [u8],
@@ -74,6 +80,7 @@ pub enum StreamMessage<'a> {
     PushPull(PushPull<'a>),
     Ping(Ping<'a>),
     Ack(Ack<'a>),
+    /// A message of Serf's.
     User(&'a [u8]),
     /// A request for records, or the answer to one. Only picored knows this type.
     Records(&'a [u8]),
@@ -84,14 +91,17 @@ pub enum StreamMessage<'a> {
 /// What a push/pull begins with (`pushPullHeader`). The counts are within our limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PushPullHead {
+    /// See [`PushPull::join`].
     pub join: bool,
+    /// The number of member states that follow.
     pub nodes: usize,
-    /// In bytes.
+    /// The length of the user state, in bytes.
     pub user_state_len: usize,
 }
 
 impl PushPullHead {
-    /// Reads the map. Negative counts, which crash old peers, are malformed; large ones are too long.
+    /// Reads the header's map. A negative count, which would crash old peers, fails with [`Error::Malformed`]. A count
+    /// above our limit fails with [`Error::TooLong`].
     pub fn read(reader: &mut Reader<'_>) -> Result<Self, Error> {
         let (mut join, mut nodes, mut user_state) = (false, 0, 0);
         reader.fields(&mut |key, value| {
@@ -116,21 +126,24 @@ impl PushPullHead {
     }
 }
 
-/// A count as Go's `int` that must lie in `0..=max`.
+/// Checks a count from the wire. It is malformed if it is negative or does not fit Go's `int`, and too long if it is
+/// above `max`.
 fn checked(n: i128, max: usize) -> Result<usize, Error> {
     let n = i64::try_from(n).and_then(u64::try_from).map_err(|_| Error::Malformed)?;
     usize::try_from(n).ok().filter(|&n| n <= max).ok_or(Error::TooLong)
 }
 
+/// Reads the header of a user message or a records message, and returns the number of bytes that follow.
 pub(super) fn read_user_head(reader: &mut Reader<'_>) -> Result<usize, Error> {
     checked(read_field(reader, "UserMsgLen", Reader::int)?, STREAM_MAX)
 }
 
+/// Reads the text of an error message.
 pub(super) fn read_error<'a>(reader: &mut Reader<'a>) -> Result<&'a str, Error> {
     read_field(reader, "Error", Reader::str)
 }
 
-/// A complete message, out of its wrappers: type byte and body.
+/// A complete message after decryption and decompression. `bytes` has its type byte and its body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Received {
     pub bytes: Vec<u8>,
@@ -182,6 +195,7 @@ pub fn encode_records(payload: &[u8], out: &mut Vec<u8>) {
     encode_opaque(RECORDS, payload, out);
 }
 
+/// Appends a message of this `kind` whose header has only the length of the `payload`.
 fn encode_opaque(kind: u8, payload: &[u8], out: &mut Vec<u8>) {
     out.push(kind);
     msgpack::write_map(out, 1);

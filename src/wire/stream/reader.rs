@@ -1,8 +1,11 @@
 //! Collects the bytes of a TCP stream until they form a message, and unwraps it.
 //!
 //! The layers, from the outside in, are all optional: the cluster's *label*, an encrypted *frame* that begins with its
-//! length, and compression. The [`Envelope`] says which label and keys to expect. Inside this file, [`Error::Truncated`]
-//! means "wait for more bytes", unless the stage is already `Done`.
+//! length, and compression. The [`Envelope`] says which label and keys to expect.
+//!
+//! Inside this file, [`Error::Truncated`] usually means "wait for more bytes". But once a frame or a compressed message
+//! is complete, no more bytes can help. The stage is therefore set to `Done` before its content is read, and in that
+//! stage `Truncated` is a real error.
 
 use crate::wire::msgpack::Reader as Msgpack;
 
@@ -17,10 +20,10 @@ use crate::wire::{COMPRESSED, ENCRYPTED, Error, crypt, lzw};
 
 /// Buffers the peer's bytes until they form a complete message.
 ///
-/// The result does not depend on how the bytes are split. Each call re-reads at most one structure
-/// ([`STREAM_VALUES_MAX`]).
+/// The result does not depend on how the bytes are split. Each call parses at most one structure again that an earlier
+/// call has found incomplete, and [`STREAM_VALUES_MAX`] limits the size of that.
 pub struct Reader {
-    /// The other side opened the connection.
+    /// Set if the other side has opened the connection.
     accepted: bool,
     /// The bytes that were received, and that no layer has consumed yet.
     buffer: Vec<u8>,
@@ -33,13 +36,13 @@ enum ReadStage {
     Label,
     /// The byte after the label, which selects the next stage.
     Frame,
-    /// `length` bytes of version, nonce, ciphertext and tag.
+    /// An encrypted frame, with `length` bytes after its header.
     Sealed { length: usize },
-    /// A compress message, not encrypted.
+    /// A compressed message that is not encrypted.
     Compressed,
     /// The message itself, neither encrypted nor compressed; the buffer starts with its type byte.
     Message(MessageProgress),
-    /// Complete, or failed; nothing more is wanted.
+    /// The message is complete, or reading has failed. No more bytes are wanted.
     Done,
 }
 
@@ -58,8 +61,11 @@ impl Reader {
         Self { accepted, buffer: Vec::new(), stage }
     }
 
-    /// Adds received bytes, and returns `Ok(None)` while the message is incomplete. Never buffers more than
-    /// [`STREAM_MAX`] or allocates by a declared size. Ignores input after a message or an error.
+    /// Adds received bytes, and returns `Ok(None)` while the message is incomplete. It ignores all input after a
+    /// complete message or an error.
+    ///
+    /// It never buffers more than [`STREAM_MAX`] bytes, and allocates only for bytes that have arrived, whatever length
+    /// they declare.
     pub fn feed(&mut self, envelope: &Envelope, data: &[u8]) -> Result<Option<Received>, StreamError> {
         if let ReadStage::Done = self.stage {
             return Ok(None);
@@ -80,7 +86,7 @@ impl Reader {
         result.map_err(|failure| if self.accepted { failure } else { failure.error.into() })
     }
 
-    /// The size of the buffer, for the budget of all streams.
+    /// The memory that the buffer takes, in bytes. The caller limits the total of all streams.
     pub fn held(&self) -> usize {
         self.buffer.capacity()
     }
@@ -107,7 +113,8 @@ impl Reader {
         }
     }
 
-    /// Advances one stage. Returns [`Error::Truncated`] and changes nothing while the stage is incomplete.
+    /// Advances by one stage, or by one structure of a plain message. `Ok(None)` means that it has made progress and
+    /// should be called again. While the stage is incomplete, it returns [`Error::Truncated`].
     fn step(&mut self, envelope: &Envelope) -> Result<Option<Received>, StreamError> {
         match self.stage {
             ReadStage::Label => {
@@ -168,9 +175,11 @@ impl Reader {
         self.stage = ReadStage::Done;
         let aad = &frame_aad(length, envelope.label());
         let frame = &mut self.buffer[FRAME_HEAD..FRAME_HEAD + length];
-        let plain = envelope.keys.open(aad, frame).map_err(|error| answered(error, WRONG_KEY_REPLY))?.len();
-        // The plaintext lies where the ciphertext was: behind version and nonce.
-        self.buffer.truncate(FRAME_HEAD + crypt::HEAD + plain);
+        let plain_len =
+            envelope.keys.open(aad, frame).map_err(|error| answered(error, WRONG_KEY_REPLY))?.len();
+        // The plaintext lies where the ciphertext was, after the frame's header and `crypt::HEAD`, the version and the
+        // nonce.
+        self.buffer.truncate(FRAME_HEAD + crypt::HEAD + plain_len);
         self.buffer.drain(..FRAME_HEAD + crypt::HEAD);
         match self.buffer.first() {
             Some(&COMPRESSED) => self.read_compressed(),
@@ -178,6 +187,7 @@ impl Reader {
         }
     }
 
+    /// Decompresses the compressed message in the buffer, once all of it has arrived.
     fn read_compressed(&mut self) -> Result<Received, StreamError> {
         let body = self.buffer.get(1..).unwrap_or_default();
         let mut reader = Msgpack::with_limit(body, STREAM_VALUES_MAX);
@@ -190,6 +200,7 @@ impl Reader {
     }
 }
 
+/// Accepts decrypted or decompressed bytes, if they are a whole message.
 fn complete(bytes: Vec<u8>) -> Result<Received, StreamError> {
     check_complete(&bytes)?;
     Ok(Received { bytes })
@@ -201,11 +212,12 @@ impl From<Error> for StreamError {
     }
 }
 
+/// An error about which the peer is told with the text `reply`.
 fn answered(error: Error, reply: &'static str) -> StreamError {
     StreamError { error, reply: Some(reply) }
 }
 
-// The texts of the newest memberlist (old ones begin with a capital, or say it a little differently).
+// The replies are worded as in the newest memberlist.
 const ENCRYPTED_REPLY: &str = "remote state is encrypted and encryption is not configured";
 const PLAIN_REPLY: &str = "encryption is configured but remote state is not encrypted";
 const TOO_LONG_REPLY: &str = "remote node state is larger than limit";

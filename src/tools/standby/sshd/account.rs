@@ -1,4 +1,6 @@
 //! What sshd requires of root's account and of its `authorized_keys`, whichever server connects.
+//!
+//! The copy logs in as root with an SSH key. An *obstacle* is a reason why that login would fail, with its remedy.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -10,6 +12,7 @@ use super::settings::SshdSettings;
 use crate::driver::os::clock::unix_now;
 use crate::tools::standby::disk;
 
+/// Checks root's shell, root's password entry and, if sshd has `StrictModes`, the permissions of `authorized_keys`.
 pub fn obstacles(settings: &SshdSettings) -> Vec<LoginObstacle> {
     let has_pam = settings.get("usepam") == Some("yes");
     let mut found = Vec::from_iter(of_shell());
@@ -23,6 +26,7 @@ pub fn obstacles(settings: &SshdSettings) -> Vec<LoginObstacle> {
 
 /// Checks that root's shell runs commands, because sshd starts the command of a key with it.
 fn of_shell() -> Option<LoginObstacle> {
+    // Field 6, counted from 0, is the login shell.
     let shell = roots_entry("/etc/passwd").get(6).filter(|shell| !shell.is_empty())?.clone();
     let is_program = fs::metadata(&shell).is_ok_and(|found| found.is_file() && found.mode() & 0o111 != 0);
     if is_program && !["/nologin", "/false", "/true"].iter().any(|name| shell.ends_with(name)) {
@@ -44,8 +48,9 @@ fn of_password(has_pam: bool) -> Vec<LoginObstacle> {
     let today = unix_now().as_secs() / DAY_SECS;
     let mut found = Vec::new();
 
+    // Field 1 is the password's hash. A `!` before it locks the account.
     if !has_pam && entry.get(1).is_some_and(|hash| hash.starts_with('!')) {
-        // No password matches `*`, but it is no lock.
+        // The remedy sets the hash to `*`. No password matches that, but sshd does not take it for a lock.
         found.push(disabled("root's account is locked, and sshd does not use PAM", "usermod -p '*' root"));
     }
     if expiry.is_some_and(|expiry| expiry < today) {
@@ -67,8 +72,10 @@ fn of_password(has_pam: bool) -> Vec<LoginObstacle> {
     found
 }
 
-/// Words an obstacle that keeps root from logging in at all. The remedy restricts root's logins first, which therefore locks
-/// nobody out.
+/// Words an obstacle that keeps root from logging in at all. `command` enables the account again.
+///
+/// The remedy first limits root's SSH logins to keys with a fixed command, so that enabling the account opens no shell.
+/// That limit locks nobody out, because root cannot log in now anyway.
 fn disabled(cause: &str, command: &str) -> LoginObstacle {
     let text = format!(
         "no other server can log in here as root to copy the data, because {cause}. First set `{ONLY_COMMANDS}` in \
@@ -90,6 +97,7 @@ fn of_modes() -> Vec<LoginObstacle> {
     let folder = disk::roots_ssh_folder();
     let home = folder.parent().and_then(|home| home.canonicalize().ok());
     let file = folder.join("authorized_keys");
+    // The file's path without links. If the file does not exist yet, that of the nearest folder above it.
     let real = file.ancestors().find_map(|path| path.canonicalize().ok()).unwrap_or_default();
 
     let mut found = Vec::new();
@@ -102,6 +110,8 @@ fn of_modes() -> Vec<LoginObstacle> {
     found
 }
 
+/// Checks that root owns `path`, and that neither its group nor others may write to it. `keys` is the path of
+/// `authorized_keys`, for the message.
 fn of_mode(path: &Path, keys: &Path) -> Option<LoginObstacle> {
     let found = path.metadata().ok()?;
     if found.uid() == 0 && found.mode() & 0o022 == 0 {
@@ -115,10 +125,9 @@ fn of_mode(path: &Path, keys: &Path) -> Option<LoginObstacle> {
     );
     // Two cases are not certain. A folder that only its group can write to may pass, because Debian's sshd allows that if
     // root is the group's only member. And the file's own mode may not matter, because `install` replaces the file.
-    Some(LoginObstacle {
-        text,
-        is_certain: found.is_dir() && (found.uid() != 0 || found.mode() & 0o002 != 0),
-    })
+    let has_other_owner = found.uid() != 0;
+    let is_world_writable = found.mode() & 0o002 != 0;
+    Some(LoginObstacle { text, is_certain: found.is_dir() && (has_other_owner || is_world_writable) })
 }
 
 const DAY_SECS: u64 = 24 * 3_600;

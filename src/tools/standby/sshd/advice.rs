@@ -9,6 +9,7 @@ use super::settings::SshdSettings;
 /// Another server of the site.
 pub struct PeerServer {
     pub name: String,
+    /// The address from which that server would log in.
     pub address: IpAddr,
 }
 
@@ -36,14 +37,19 @@ pub fn for_refusals(refusals: &[RefusingSetting], peers: &[PeerServer]) -> Login
         if is_certain { "cannot" } else { "may be unable to" },
         lines.join("`, `"),
     );
+    // A denial is `DenyUsers` or `DenyGroups`. The new block overrides the global list, but not that of another `Match`
+    // block.
     if refusals.iter().any(|refusal| refusal.is_denial) {
         text += ". If another Match block denies root, remove root from that block too";
     }
     LoginObstacle { text, is_certain }
 }
 
-/// The obstacle that sshd does not listen where the copy connects. It is never certain, because a router may forward the
-/// port.
+/// The obstacle that sshd does not listen where the copy connects. It is never certain, because a router may forward
+/// the port.
+///
+/// `node` is this server's name. `local` is its address if that is known, and `port` the port that the copy connects
+/// to.
 pub fn for_wrong_port(
     node: &str,
     settings: &SshdSettings,
@@ -56,6 +62,7 @@ pub fn for_wrong_port(
         None => "ADDRESS".into(),
     };
     let mut ports = settings.sockets().map(|socket| socket.port());
+    // If sshd listens at another port of the same address, the copy can be told to use that port.
     let remedy = match ports.find(|other| settings.listens_at(local, *other)) {
         Some(other) => {
             format!(

@@ -31,7 +31,8 @@ use server::{RootLogin, Sshd};
 
 const SSH_PORT: u16 = 22;
 
-/// Returns all that keeps the other servers of the site from logging in here. `role` is the running daemon's.
+/// Returns all that keeps the other servers of the site from logging in here. Only root can find that out, so any other
+/// user gets an empty list. `role` tells who the primary is, if the daemon is running.
 pub fn obstacles(site: &StandbyApp<'_>, role: Option<&Role>) -> Vec<LoginObstacle> {
     if !rustix::process::geteuid().is_root() {
         return Vec::new();
@@ -42,7 +43,8 @@ pub fn obstacles(site: &StandbyApp<'_>, role: Option<&Role>) -> Vec<LoginObstacl
         return found;
     }
 
-    // A standby works without any login. A failure here would make `install` refuse its promotion in an emergency.
+    // Nobody logs in to a standby, so its obstacles matter only after a promotion. They are reported as possible, not
+    // as certain. A certain one would make `install` fail, and so block the standby's promotion in an emergency.
     let later =
         found.into_iter().map(|obstacle| format!("before you promote this server: {}", obstacle.text));
     later.map(LoginObstacle::possible).collect()
@@ -51,6 +53,7 @@ pub fn obstacles(site: &StandbyApp<'_>, role: Option<&Role>) -> Vec<LoginObstacl
 /// Finds the obstacles, without regard to whether this server is the primary.
 fn on_any_server(site: &StandbyApp<'_>) -> Vec<LoginObstacle> {
     let mut peers = addresses(site);
+    // `local` is this server's own address, and `global` has sshd's settings outside of any `Match` block.
     let local = peers.remove(site.node());
     let port = port_of(site, site.node());
 
@@ -82,7 +85,8 @@ fn on_any_server(site: &StandbyApp<'_>) -> Vec<LoginObstacle> {
         Vec::from_iter(refused.iter().map(|(refusals, peers)| advice::for_refusals(refusals, peers)));
     found.extend(account::obstacles(&global));
 
-    // Another program may serve the port, such as dropbear, and these settings then mean nothing.
+    // If this sshd is not running or does not listen at the port, another SSH server may do so, such as dropbear.
+    // sshd's settings then do not apply, so no obstacle is certain.
     let listens = global.listens_at(local, port);
     for obstacle in &mut found {
         obstacle.is_certain &= listens && sshd.is_running;
@@ -93,7 +97,8 @@ fn on_any_server(site: &StandbyApp<'_>) -> Vec<LoginObstacle> {
     found
 }
 
-/// The SSH port of a server. It is in the server's `ssh` in `nodes`, if that is like `ssh://root@192.0.2.1:2222`.
+/// The SSH port of a server. The configuration file may name it in `nodes.SERVER.ssh`, as in
+/// `ssh://root@192.0.2.1:2222`. Otherwise it is 22.
 pub fn port_of(site: &StandbyApp<'_>, server: &str) -> u16 {
     let text = fs::read_to_string(site.path).unwrap_or_default();
     let file: Value = json::read(text.trim_start_matches('\u{feff}')).unwrap_or_default();
@@ -104,6 +109,7 @@ pub fn port_of(site: &StandbyApp<'_>, server: &str) -> u16 {
 /// The gossip address of each server of the site, including this one. The copy connects to that address.
 fn addresses(site: &StandbyApp<'_>) -> BTreeMap<String, IpAddr> {
     let mut found = BTreeMap::new();
+    // First the members that the running daemon knows.
     for member in site.daemon().members().unwrap_or_default() {
         let has_app = member.state != State::Left && member.apps.iter().any(|app| app.name == site.app);
         if let Ok(address) = member.address.parse::<SocketAddr>()
@@ -113,6 +119,7 @@ fn addresses(site: &StandbyApp<'_>) -> BTreeMap<String, IpAddr> {
         }
     }
 
+    // Then the servers in the configuration, whose addresses take precedence.
     for server in &site.config.servers {
         let has_app = server.apps.iter().any(|(app, _)| **app == *site.app);
         if has_app && let Some(address) = server.gossip {

@@ -7,14 +7,17 @@ use crate::membership::Cidr;
 /// Whether `text` matches a pattern with `*` and `?`.
 pub fn matches(pattern: &str, text: &str) -> bool {
     let text = text.as_bytes();
-    // For each length, whether the pattern so far matches that much of the text.
+    // The pattern is read letter by letter. `reached[n]` says whether the letters read so far match the first `n` bytes
+    // of the text. At first, only the empty beginning matches.
     let mut reached = vec![false; text.len() + 1];
     reached[0] = true;
 
     for letter in pattern.bytes() {
+        // `next` is the same table with this letter included.
         let mut next = vec![letter == b'*' && reached[0]];
         for (position, byte) in text.iter().enumerate() {
             next.push(match letter {
+                // A star takes one more byte, or stands for nothing.
                 b'*' => next[position] || reached[position + 1],
                 b'?' => reached[position],
                 _ => reached[position] && letter == *byte,
@@ -25,7 +28,8 @@ pub fn matches(pattern: &str, text: &str) -> bool {
     reached[text.len()]
 }
 
-/// Whether a client matches the part after the `@` in `AllowUsers`. That is a list with commas, in which `!` excludes.
+/// Whether a client with this `host` name and `address` matches the part after the `@` in `AllowUsers` or `DenyUsers`.
+/// That part is a list with commas. A matching entry that begins with `!` excludes the client, whatever the others say.
 pub fn matches_client(list: &str, host: &str, address: IpAddr) -> bool {
     let mut is_listed = false;
     for entry in list.split(',') {
@@ -40,7 +44,9 @@ pub fn matches_client(list: &str, host: &str, address: IpAddr) -> bool {
     is_listed
 }
 
+/// Whether the address matches a network such as `192.0.2.0/24`, a single address, or a pattern such as `192.0.2.*`.
 fn matches_address(pattern: &str, address: IpAddr) -> bool {
+    // A single address is a network with the longest possible prefix.
     let (network, prefix) = pattern.split_once('/').unwrap_or((pattern, "128"));
     match (network.parse(), prefix.parse()) {
         (Ok(addr), Ok(prefix)) => Cidr { addr, prefix }.contains(address),

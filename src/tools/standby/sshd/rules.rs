@@ -24,7 +24,8 @@ pub struct RefusingSetting {
     pub remedy: String,
     /// False if the login may work anyway, for example because NAT changes the address that sshd sees.
     pub is_certain: bool,
-    /// Set for `DenyUsers` and `DenyGroups`. A `Match` block replaces the global list, but adds to those of other blocks.
+    /// Set for `DenyUsers` and `DenyGroups`. The remedy's `Match` block overrides such a list if it is global, but not
+    /// if it stands in another `Match` block. The advice must then say so.
     pub is_denial: bool,
 }
 
@@ -38,6 +39,7 @@ pub fn refusals(settings: &SshdSettings, connection: &RootLogin) -> Vec<Refusing
     found.extend(of_key_files(settings));
     found.extend(of_session(settings));
 
+    // If a `Match` block tests the client's address, NAT may make other blocks apply than those that were read here.
     for refusal in &mut found {
         refusal.is_certain &= !settings.depends_on_connection;
     }
@@ -49,16 +51,18 @@ impl RefusingSetting {
         Self { cause: cause.into(), remedy: remedy.into(), is_certain: true, is_denial: false }
     }
 
+    /// Sets `is_certain`.
     fn certain_if(self, is_certain: bool) -> Self {
         Self { is_certain, ..self }
     }
 
+    /// Sets `is_denial`.
     fn denial(self) -> Self {
         Self { is_denial: true, ..self }
     }
 }
 
-/// The settings that have one value which refuses the login.
+/// Checks the simple settings, each of which refuses the login if it has one particular value.
 fn of_switches(settings: &SshdSettings) -> Vec<RefusingSetting> {
     let mut found = Vec::new();
     for (keyword, bad, remedy) in [
@@ -99,12 +103,14 @@ fn of_users(settings: &SshdSettings, connection: &RootLogin) -> Vec<RefusingSett
     found
 }
 
-/// The host part of each entry that matches root. It is `*` for an entry without one.
+/// The HOST of each entry `USER@HOST` in the list `keyword` whose USER matches root. An entry without a host gives `*`,
+/// which means every client.
 fn clients_of_root<'a>(settings: &'a SshdSettings, keyword: &str) -> Vec<&'a str> {
     let entries = settings.all(keyword).map(|entry| entry.rsplit_once('@').unwrap_or((entry, "*")));
     entries.filter(|(user, _)| matches(user, "root")).map(|(_, clients)| clients).collect()
 }
 
+/// Checks `DenyGroups` and `AllowGroups` against root's groups.
 fn of_groups(settings: &SshdSettings) -> Vec<RefusingSetting> {
     let mut found = Vec::new();
     if settings.get("denygroups").is_none() && settings.get("allowgroups").is_none() {
@@ -124,10 +130,13 @@ fn of_groups(settings: &SshdSettings) -> Vec<RefusingSetting> {
     found
 }
 
+/// The first of the `groups`, which are separated by spaces, that matches an entry of the list `keyword`.
 fn listed_group<'a>(settings: &SshdSettings, keyword: &str, groups: &'a str) -> Option<&'a str> {
     groups.split_whitespace().find(|group| settings.all(keyword).any(|pattern| matches(pattern, group)))
 }
 
+/// Checks that `AuthenticationMethods` accepts a key alone. Its value has alternatives, such as `publickey,password`,
+/// and all methods of one alternative must succeed.
 fn of_methods(settings: &SshdSettings) -> Option<RefusingSetting> {
     let mut lists = settings.get("authenticationmethods")?.split(' ');
     if lists.any(|list| list == "any" || list == "publickey") {
@@ -153,6 +162,7 @@ fn of_algorithms(settings: &SshdSettings) -> Option<RefusingSetting> {
     None
 }
 
+/// Checks that `AuthorizedKeysFile` names a file that has the copy's key.
 fn of_key_files(settings: &SshdSettings) -> Option<RefusingSetting> {
     let ours = disk::roots_ssh_folder().join("authorized_keys");
     let files = key_files::paths(settings.get("authorizedkeysfile")?);
@@ -160,7 +170,8 @@ fn of_key_files(settings: &SshdSettings) -> Option<RefusingSetting> {
         return None;
     }
 
-    // A command or a pattern may find the key too, and a link may lead to a file that `install` has yet to create.
+    // The refusal is not certain if sshd may find the key in another way: by `AuthorizedKeysCommand`, by a file name
+    // with wildcards, or by a link to a file that `install` has yet to create.
     let has_other_way = settings.unless_none("authorizedkeyscommand").is_some()
         || files.iter().any(|file| file.is_symlink() || file.to_string_lossy().contains(['*', '?', '[']));
     let cause = format!("AuthorizedKeysFile does not name {}", ours.display());

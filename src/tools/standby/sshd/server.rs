@@ -13,24 +13,29 @@ use crate::tools::host::program;
 
 /// An OpenSSH server.
 pub struct Sshd {
+    /// The path of its program, or just `sshd` for the one on the PATH.
     program: String,
     /// Its command line, which may name another file or override settings.
     arguments: Vec<String>,
-    /// False for the sshd on the PATH, which may not be in use.
+    /// False if no running sshd was found. The one on the PATH then stands in, although it may not be in use.
     pub is_running: bool,
 }
 
 /// A login as root, for sshd's `Match` blocks and host patterns.
 pub struct RootLogin {
+    /// The address of the server that logs in.
     pub remote: IpAddr,
     /// The name of `remote`, or its address as text.
     pub host: String,
+    /// This server's address, if it is known.
     pub local: Option<IpAddr>,
+    /// The SSH port on this server.
     pub port: u16,
 }
 
 impl Sshd {
-    /// Returns the sshd that listens at this address if there is one, and its settings outside of any `Match` block.
+    /// Finds the sshd that listens at this address and port, or else any other whose settings can be read. Returns it
+    /// with its settings outside of any `Match` block.
     pub fn find(local: Option<IpAddr>, port: u16) -> Result<(Self, SshdSettings), String> {
         let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
         let mut all = Vec::from_iter(processes.filter_map(|process| Self::of_process(&process.path())));
@@ -44,14 +49,17 @@ impl Sshd {
             match sshd.settings(None) {
                 Ok(settings) if settings.listens_at(local, port) => return Ok((sshd, settings)),
                 Ok(settings) => best = Ok((sshd, settings)),
+                // An error does not replace an sshd that was found earlier.
                 Err(why) => best = best.or(Err(why)),
             }
         }
         best
     }
 
-    /// Reads the sshd of a process from its folder in /proc. picored runs that program, so only one that root has started
-    /// outside of any container counts.
+    /// Returns the sshd that a process is, given the process's folder in /proc.
+    ///
+    /// picored will execute that program with `-T`, so it must be trustworthy. A process therefore counts only if root
+    /// has started it, and outside of any container.
     fn of_process(folder: &Path) -> Option<Self> {
         let link = fs::read_link(folder.join("exe")).ok()?;
         let program = link.to_str()?.trim_end_matches(" (deleted)");
@@ -63,12 +71,14 @@ impl Sshd {
         Some(Self { program: program.into(), arguments, is_running: true })
     }
 
+    /// Runs `sshd -T`. With a `connection`, the result includes the `Match` blocks that apply to that login.
     pub fn settings(&self, connection: Option<&RootLogin>) -> Result<SshdSettings, String> {
         let mut sshd = program::command(&self.program);
         sshd.arg("-T");
         if let Some(RootLogin { remote, host, local, port }) = connection {
             let local = local.map_or("0.0.0.0".into(), |local| local.to_string());
-            // Only the debug log shows the `Match` lines, in whichever file they are.
+            // `-C` describes the login. `-ddd` turns the debug log on, which quotes all `Match` lines, also those of
+            // included files. `SshdSettings` learns from them whether a block depends on the client's address.
             sshd.args(["-ddd", "-C"])
                 .arg(format!("user=root,host={host},addr={remote},laddr={local},lport={port}"));
         }
@@ -95,6 +105,7 @@ fn shares_our_system(process: &Path) -> bool {
     })
 }
 
+/// The device and the inode of the file that a path leads to.
 fn identity(path: &Path) -> Option<(u64, u64)> {
     path.metadata().ok().map(|found| (found.dev(), found.ino()))
 }
@@ -104,25 +115,35 @@ fn identity(path: &Path) -> Option<(u64, u64)> {
 /// Since OpenSSH 8.2, a listener's title is like `sshd: /usr/sbin/sshd -D [listener] 0 of 10-100 startups`.
 fn listener_arguments(command_line: &str) -> Option<Vec<String>> {
     let words = Vec::from_iter(command_line.split(['\0', ' ']).filter(|word| !word.is_empty()));
+    // Take the words between the program and `[listener]` from a title, or all after the program from a plain command
+    // line.
     let words = match words.split_first()? {
         (&"sshd:", title) => title.get(1..title.iter().position(|word| *word == "[listener]")?)?,
         (_, words) => words,
     };
+    // `-i` and `-R` serve one connection, and `-T` and `-t` test the configuration.
     if words.iter().any(|word| ["-i", "-R", "-T", "-t"].contains(word)) {
         return None;
     }
 
-    // A title does not show where an argument ends. sshd takes only options, so a second plain word continues a value.
+    // A title has spaces between the arguments, and also inside them, as in `-o AllowUsers=a b`. sshd takes only
+    // options. So a word without a dash belongs to the previous argument, unless that is an option such as `-f`, which
+    // awaits its value.
     let mut arguments: Vec<String> = Vec::new();
     for word in words {
         match arguments.last_mut() {
-            Some(value) if !word.starts_with('-') && (!value.starts_with('-') || value.starts_with("-o")) => {
+            Some(value) if !word.starts_with('-') && may_continue(value) => {
                 *value += &format!(" {word}");
             }
             _ => arguments.push((*word).into()),
         }
     }
     Some(arguments)
+}
+
+/// Whether further words may belong to this argument: it is an option's value, or begins with `-o`.
+fn may_continue(argument: &str) -> bool {
+    !argument.starts_with('-') || argument.starts_with("-o")
 }
 
 #[cfg(test)]

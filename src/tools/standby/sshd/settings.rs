@@ -11,7 +11,8 @@ const CONNECTION_CRITERIA: [&str; 5] = ["address", "host", "localaddress", "loca
 pub struct SshdSettings {
     /// Each line's keyword and value. The keyword is put into lower case, because OpenSSH prints it in mixed case since 10.4.
     lines: Vec<(String, String)>,
-    /// Set if a `Match` block tests more than the user. Behind NAT, other blocks may apply than picored expects.
+    /// Set if a `Match` block tests an address, a port or a host. NAT may change those, and then a real login gets
+    /// other settings than the ones here.
     pub depends_on_connection: bool,
 }
 
@@ -25,7 +26,8 @@ impl SshdSettings {
         }
     }
 
-    /// The value of a keyword in lower case. It is `None` if this version or build of sshd lacks the keyword.
+    /// The value of a keyword, which must be given in lower case. It is `None` if this version or build of sshd lacks
+    /// the keyword.
     pub fn get(&self, keyword: &str) -> Option<&str> {
         self.all(keyword).next()
     }
@@ -35,11 +37,12 @@ impl SshdSettings {
         self.get(keyword).filter(|value| !value.eq_ignore_ascii_case("none"))
     }
 
-    /// The values of a list that has a line for each entry.
+    /// All values of a keyword. sshd prints a list, such as `AllowUsers`, as one line for each entry.
     pub fn all(&self, keyword: &str) -> impl Iterator<Item = &str> {
         self.lines.iter().filter(move |(other, _)| other == keyword).map(|(_, value)| &**value)
     }
 
+    /// The addresses and ports at which sshd listens.
     pub fn sockets(&self) -> impl Iterator<Item = SocketAddr> {
         self.all("listenaddress").filter_map(|value| value.split(' ').next()?.parse().ok())
     }
@@ -47,6 +50,7 @@ impl SshdSettings {
     /// Whether sshd listens at this address and port. Only the port is compared if `local` is unknown.
     pub fn listens_at(&self, local: Option<IpAddr>, port: u16) -> bool {
         self.sockets().filter(|socket| socket.port() == port).any(|socket| match local {
+            // `0.0.0.0` and `::` stand for all addresses of their family.
             Some(local) if socket.ip().is_unspecified() => socket.is_ipv4() == local.is_ipv4(),
             Some(local) => socket.ip() == local,
             None => true,

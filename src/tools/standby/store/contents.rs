@@ -19,7 +19,8 @@ use crate::tools::standby::site::file_name;
 const SPACE_CHECK_BYTES: u64 = 8 << 20;
 
 impl SaveStore {
-    /// Writes a dump into a save, as one compressed file, and returns its path. The file appears only when it is complete.
+    /// Writes a dump into the save `name`, as one compressed file, and returns its path. The file appears only when it
+    /// is complete. `entry` names the database as the app's setting `copy` does.
     pub fn add_dump(
         &self,
         name: &str,
@@ -27,8 +28,11 @@ impl SaveStore {
         database: &dyn Database,
         dump: &Dump,
     ) -> Result<PathBuf, String> {
+        // A dump is either the database as one file (the piece `WHOLE`), or several pieces that are joined into an SQL
+        // script.
         let ending = if dump.index.piece(WHOLE).is_some() { "gz" } else { "sql.gz" };
         let path = &self.path(name).join(format!("{}.{ending}", file_name(entry)));
+        // Writes the dump in the form that the operator can load with the database's own client.
         let content: Input<'_> = &|out| database.write_whole(dump, WholeReader::Client, out);
 
         let part = path.with_extension("part");
@@ -41,7 +45,8 @@ impl SaveStore {
         result.map(|()| path.clone())
     }
 
-    /// Adds a paragraph to a save's [`NOTICE`], and so keeps the save from expiring.
+    /// Adds a paragraph to the file [`NOTICE`] in the save `name`. That file tells the operator about writes that the
+    /// primary lacks, and a save that has it never expires.
     pub fn add_notice(&self, name: &str, paragraph: &str) -> Result<(), String> {
         let path = self.path(name).join(NOTICE);
         let text = fs::read_to_string(&path).unwrap_or_else(|_| {
@@ -52,12 +57,14 @@ impl SaveStore {
         if text.contains(paragraph) { Ok(()) } else { disk::replace(&path, &format!("{text}\n{paragraph}")) }
     }
 
+    /// Pipes the `content` through gzip into a new file at `path`. It deletes older saves if the disk runs short.
     fn compress(&self, path: &Path, content: Input<'_>) -> Result<(), String> {
         let folder = path.parent().unwrap_or(path);
         let mut file =
             fs::create_dir_all(folder).and_then(|()| File::create(path)).map_err(disk::error(path))?;
 
         let mut gzip = program::command("gzip");
+        // `-1` is gzip's fastest level. The closure copies gzip's output piece by piece, and a short piece is the last.
         let output = program::stream(gzip.arg("-1"), content, &mut |compressed| loop {
             self.make_room(path, SPACE_CHECK_BYTES)?;
             let written =

@@ -6,7 +6,7 @@
 //! | Save | Kind | Content |
 //! | --- | --- | --- |
 //! | `2027-01-04/18-00-00` | `Ordinary` | What a routine copy has replaced |
-//! | `STAMP-replaced` | `LastState` | The last state before a change of primary, a step back in time, or `--force` |
+//! | `STAMP-replaced` | `LastState` | The data before an unusual copy, such as one from a new primary or with `--force` |
 //! | `STAMP-replaced` with [`NOTICE`] | `Lasting` | Writes that the primary lacks |
 //! | Any other name | `Lasting` | The data from before the first copy, or a save of version 0.9 |
 //!
@@ -25,15 +25,18 @@ use crate::control::copy::CopyStep;
 use crate::driver::os::clock::unix_now;
 use crate::text::rfc3339;
 
-/// The file that shows that a save has lost writes, and says how to read them.
+/// The file in a save that says that the save has writes which the primary lacks, and how to read them.
 pub const NOTICE: &str = "LOST-WRITES.txt";
+/// The end of the name of a [`SaveKind::LastState`] save.
 const EXPIRING_ENDING: &str = "-replaced";
 /// The length of a date such as `2027-01-04`.
 const DAY_LENGTH: usize = 10;
 
 /// One app's saves. A *save* is a folder with the data that one copy has replaced.
 pub struct SaveStore {
+    /// The app's folder `saved`.
     folder: PathBuf,
+    /// How long a save is kept, unless it is [`SaveKind::Lasting`]. This is the setting `copy_retention`.
     retention: Duration,
     /// When this copy began, in Unix time.
     now: Duration,
@@ -41,6 +44,7 @@ pub struct SaveStore {
     stamp: String,
 }
 
+/// One save that exists on the disk.
 pub struct Save {
     pub path: PathBuf,
     pub kind: SaveKind,
@@ -53,13 +57,15 @@ pub struct Save {
 pub enum SaveKind {
     /// What a routine copy has replaced.
     Ordinary,
-    /// The last state before a change of primary, a step back in time, or `--force`.
+    /// The standby's data before an unusual copy, such as one from a new primary, one that brings older data, or one
+    /// with `--force`.
     LastState,
     /// A save that does not expire, because it may be the only place that has some writes.
     Lasting,
 }
 
 impl SaveStore {
+    /// The app's store, for a copy that begins now.
     pub fn of(site: &StandbyApp<'_>) -> Self {
         Self::new(saves_folder(site.app), site.policy.copy_retention(), unix_now())
     }
@@ -74,6 +80,7 @@ impl SaveStore {
         store
     }
 
+    /// When this copy began, in Unix seconds.
     pub fn unix_secs(&self) -> u64 {
         self.now.as_secs()
     }
@@ -92,6 +99,7 @@ impl SaveStore {
         }
     }
 
+    /// The folder of the save with this name.
     pub fn path(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }
@@ -112,7 +120,8 @@ impl SaveStore {
         saves
     }
 
-    /// Prunes the store, and tells the daemon whether it has lost writes.
+    /// Deletes the saves that have expired or take too much room. Then it tells the daemon whether a remaining save has
+    /// writes that the primary lacks.
     pub fn review(&self, site: &StandbyApp<'_>) {
         self.prune();
         let newest =
@@ -131,16 +140,17 @@ impl SaveStore {
 }
 
 impl Save {
-    /// The save at `path`, in the folder of this day.
+    /// Describes a save such as `2027-01-04/18-00-00`. `day` is the name of the folder that it is in.
     fn ordinary(day: &str, path: PathBuf) -> Self {
         Self { stamp: format!("{day}T{}", last_name(&path)), path, kind: SaveKind::Ordinary }
     }
 
-    /// The save at `path`, which is directly in the store and has this name.
+    /// Describes a save that is not ordinary. Such a save lies directly in the store, and not in the folder of a day.
     fn exceptional(name: String, path: PathBuf) -> Self {
         let expires = name.ends_with(EXPIRING_ENDING) && !path.join(NOTICE).exists();
         let kind = if expires { SaveKind::LastState } else { SaveKind::Lasting };
-        // `before-reboot` of version 0.9 has no date, and counts as the oldest.
+        // Version 0.9 has a save named `before-reboot`. A name without a date gets an empty stamp, and so sorts as the
+        // oldest.
         let stamp = if has_date(&name) { name } else { String::new() };
         Self { path, kind, stamp }
     }
@@ -150,6 +160,7 @@ fn has_date(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_digit())
 }
 
+/// Formats a time such as `2027-01-04T18-00-00`, which has 19 characters.
 fn stamp(unix: Duration) -> String {
     rfc3339(unix)[..19].replace(':', "-")
 }

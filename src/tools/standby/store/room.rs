@@ -1,9 +1,11 @@
 //! Limits the disk space of the store, in which a standby keeps the data that its copies have replaced.
 //!
-//! Each *save* is the folder of one copy. It expires after `copy_retention`, unless it is `Lasting` because it may be the only
-//! place that has some writes. The store may take at most as much of its disk as it leaves free: with 10 GB free, it may have
-//! 10 GB. Beyond that, or when a copy needs the room, saves are deleted early. The ordinary ones go first, the oldest first, and
-//! the newest three lasting ones never.
+//! Each *save* is a folder with what one copy has replaced. It expires after `copy_retention`. The exception is a
+//! `Lasting` save, which may have writes that exist nowhere else.
+//!
+//! The store may take at most as much of its disk as it leaves free: with 10 GB free, it may have 10 GB. Beyond that,
+//! or when a copy needs the room, saves are deleted early. Those of routine copies go first, and within each kind the
+//! oldest go first. The three newest `Lasting` saves are never deleted.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -15,6 +17,7 @@ use crate::tools::standby::disk::{self, Space};
 /// The number of the newest lasting saves that are never deleted, even when the disk is short.
 const PROTECTED_MAX: usize = 3;
 
+/// What a folder takes of its disk.
 #[derive(Clone, Copy, Default)]
 struct DiskUsage {
     bytes: u64,
@@ -31,6 +34,7 @@ impl SaveStore {
         self.shrink_to_fit();
     }
 
+    /// Deletes saves until the store takes no more of its disk than it leaves free.
     fn shrink_to_fit(&self) {
         let Ok(space) = Space::at(&self.folder) else { return };
         // Measuring takes a while, and is needless on a disk that is at least half empty.
@@ -42,7 +46,8 @@ impl SaveStore {
         let mut total = DiskUsage::of(&self.folder);
         let mut saves =
             Vec::from_iter(self.dispensable().into_iter().map(|save| (DiskUsage::of(&save.path), save)));
-        // A save that would not fit even into an empty store must not push the others out, so it goes first.
+        // A save that would not fit even into an empty store must not push the others out, so it goes first. An empty
+        // store may fill half of the space that is free without it.
         let free_without_store = space.free_bytes + total.bytes;
         saves.sort_by_key(|(size, _)| 2 * size.bytes <= free_without_store); // `false` sorts first.
 
@@ -55,14 +60,17 @@ impl SaveStore {
         }
     }
 
-    /// Whether the store has room for `bytes` of files that a copy would delete in `folder`. Only a small deletion may push
-    /// other saves out.
+    /// Whether the store has room for `bytes` of files that a copy would delete in `folder`.
+    ///
+    /// An amount of up to a tenth of the free space is always accepted, although older saves may have to go for it. A
+    /// larger one must fit beside all the existing saves.
     pub fn could_keep(&self, folder: &Path, bytes: u64) -> bool {
         let (Ok(source), Ok(space)) = (Space::at(folder), Space::at(&self.folder)) else { return true };
         // The store may take as much as stays free. If the folder is on the store's disk, the files only move, so the store
         // grows and the free space stays. From another disk, they also shrink the free space by as much, and so count twice.
         let needed = if source.device == space.device { bytes } else { 2 * bytes };
         let is_small = needed <= space.free_bytes / 10;
+        // Without retention (`copy_retention` is 0), routine copies save nothing, so no room is needed.
         is_small || !self.has_retention() || needed + DiskUsage::of(&self.folder).bytes <= space.free_bytes
     }
 
@@ -100,6 +108,7 @@ impl SaveStore {
     pub(super) fn dispensable(&self) -> Vec<Save> {
         let mut saves = self.saves();
         let protected = saves.iter().filter(|save| save.kind == SaveKind::Lasting).count().min(PROTECTED_MAX);
+        // The list ends with the lasting saves, the newest last.
         saves.truncate(saves.len() - protected);
         saves
     }
@@ -114,6 +123,7 @@ impl DiskUsage {
     fn of(folder: &Path) -> Self {
         let mut usage = Self::default();
         let _ = disk::walk(folder, &[], &mut |_, found| {
+            // stat(2) counts blocks of 512 bytes.
             usage.bytes += found.blocks() * 512;
             usage.inodes += 1;
         });

@@ -1,11 +1,15 @@
 //! How the operator's own configuration answers ACME challenges. The relay must not hide that.
+//!
+//! In a challenge, the CA requests a *token*, a file that the ACME client has written, to see who controls a name.
 
 use serde::{Deserialize, Serialize};
 
+/// The URL path below which the CA requests tokens.
 pub const CHALLENGES: &str = "/.well-known/acme-challenge";
 /// A word that occurs in any web server's rule for ACME challenges.
 pub const CHALLENGE_WORD: &str = "acme-challenge";
 
+/// The ways in which the operator's web server answers challenges without picored.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Challenges {
     /// The folders from which the web server serves tokens.

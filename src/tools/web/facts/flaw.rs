@@ -4,31 +4,47 @@
 //! peer's connection comes from the sender, so a rule or an application that looks at that address mistakes a server for
 //! the visitor.
 
-/// A fault in a web server's configuration. [`Flaw::text`] explains each one.
+/// A fault in a web server's configuration. [`Flaw::text`] has the message and the remedy for each one.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Flaw {
     /// This user may not read the configuration. Root may have read it during the installation.
     Unreadable,
     /// picored cannot read all of the configuration that the web server runs with.
     Unknown,
+    /// picored's files repeat a setting of nginx that the operator has changed since.
     Outdated,
+    /// nginx in a container waits too long for a connection to a stopped application.
     SlowConnection,
+    /// Other rules stand above picored's line, and so get a request first.
     NotFirst,
+    /// An `error_page` for 502 stands above picored's line. nginx uses it instead of picored's, which starts the
+    /// hand-over.
     PageFirst,
+    /// A location of nginx has error pages of its own, and so does not inherit picored's.
     LocationPages,
+    /// A server block of nginx loses the error pages of the `http` block, because picored's line brings one of its own.
     HiddenPages,
+    /// nginx reaches the application through an error page, as with `error_page 404 = /index.php`. A request gets only
+    /// one error page, so picored's cannot follow.
     FrontController,
+    /// nginx remembers which files exist, and so sees a new mark late.
     FileCache,
+    /// nginx does not keep the body of a request, and so cannot send all of it to a peer.
     UnbufferedBody,
+    /// The site asks for client certificates.
     ClientCertificates,
+    /// A rule looks at the connection's address, which is the sender's after a hand-over.
     RuleForPeer,
+    /// Caddy would give the application only the sender's address.
     PeersAddress,
+    /// Caddy would give the application the visitor's address, but put the sender's into `X-Forwarded-For`.
     PeerInHeader,
+    /// The operator's Caddyfile has a `handle_errors`, and picored's line brings another.
     OwnErrorRoutes,
 }
 
 impl Flaw {
-    /// Whether the flaw rules the hand-over out, because that could do harm, or would never happen.
+    /// Whether nothing may be handed over with this flaw. A hand-over could then do harm, or would not work.
     pub fn forbids(self) -> bool {
         matches!(
             self,
@@ -40,6 +56,7 @@ impl Flaw {
         )
     }
 
+    /// The message for the operator, with the remedy.
     pub fn text(self) -> &'static str {
         match self {
             Self::Unreadable => {

@@ -18,13 +18,15 @@ use super::challenges::CHALLENGES;
 use super::survey::WebSurvey;
 use crate::encoding::json;
 
+/// The name of the file in picored's folder that has [`Learned`].
 pub const FILE: &str = "learned.json";
 
 /// The content of `learned.json`.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Learned {
-    /// The further addresses from which the servers may hand requests over.
+    /// The addresses from which the servers' connections come, as far as picored's configuration lacks them. The web
+    /// server must accept handed-over requests from these too.
     pub sources: BTreeSet<SourceAddress>,
     /// The names that any server renews. A new server has no ACME client yet, so its relay needs those of the others.
     pub names: BTreeSet<String>,
@@ -39,17 +41,20 @@ pub struct Learned {
 /// An address that a server's connections come from, and that is not in picored's configuration.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SourceAddress {
+    /// The address that the connections come from.
     pub addr: IpAddr,
     /// The address that the configuration has for the same server.
     server: IpAddr,
 }
 
-/// The part of `picored __renewals` that the relay is made from. It is empty for a server that shares no name.
+/// One server's report on its certificates: the part of the output of `picored __renewals` that the relay is made from.
+/// It is empty for a server that shares no host name with another.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct Renewals {
     /// Whether this server needs the other servers to relay its challenges.
     pub is_needed: bool,
+    /// The certificates that this server renews.
     pub renewals: Vec<Renewal>,
     /// The names that this server shares with others.
     pub names: Vec<String>,
@@ -64,17 +69,20 @@ pub struct Renewals {
 pub struct Renewal {
     /// The ACME client, such as `certbot`.
     pub client: String,
+    /// The host name in the certificate.
     pub name: String,
     /// Where the client puts its tokens: a folder, [`Self::AT_PORT_80`] or [`Self::OTHER`].
     pub source: String,
 }
 
 impl Renewal {
-    /// The `source` of a client that answers at port 80 itself, ahead of the relay.
+    /// The `source` of a client that uses no folder, because it answers the CA at port 80 itself, before the relay sees
+    /// the request.
     pub const AT_PORT_80: &str = "port-80";
     /// The `source` of a renewal that cannot be relayed.
     pub const OTHER: &str = "other";
 
+    /// Describes a renewal. A `source` with unsafe characters becomes [`Self::OTHER`].
     pub fn new(client: &str, name: &str, source: &str) -> Self {
         let source = if is_plain(source) { source.trim_end_matches('/') } else { Self::OTHER };
         Self { client: client.into(), name: name.to_ascii_lowercase(), source: source.into() }
@@ -87,26 +95,32 @@ pub fn is_plain(path: &str) -> bool {
 }
 
 impl Learned {
+    /// Reads the summary that the last deploy has stored on this server.
     pub fn stored() -> Option<Self> {
         json::read(&fs::read(format!("{FOLDER}/{FILE}")).ok()?).ok()
     }
 
-    /// Drops the source addresses of servers that are no longer in the configuration, because they may go to a stranger.
+    /// Drops the source addresses of servers that are no longer in the configuration, because a provider may give such
+    /// an address to a stranger. `own` is this server's survey, whose `servers` has all addresses in the configuration.
     pub fn forget_retired(&mut self, own: &WebSurvey) {
         self.sources.retain(|source| own.servers.contains(&source.server));
     }
 
+    /// Adds the addresses from which the server with the survey `other` connects, unless the configuration has them
+    /// already. `own` is the survey of the server whose files are being made.
     pub fn add_sources(&mut self, other: &WebSurvey, own: &WebSurvey) {
         let Some(site) = other.plan.sites.first() else { return };
         let unknown = other.sources.iter().filter(|addr| !own.servers.contains(addr));
         self.sources.extend(unknown.map(|&addr| SourceAddress { addr, server: site.addr }));
     }
 
+    /// Adds what the relay must know from one server's report on its certificates.
     pub fn add_renewals(&mut self, other: &Renewals) {
         self.needs_relay |= other.is_needed;
         for Renewal { client, name, source } in &other.renewals {
             self.names.insert(name.clone());
             self.has_certbot |= client == "certbot" && source == Renewal::AT_PORT_80;
+            // Only a folder with one of the endings that ACME clients use is accepted.
             if [CHALLENGES, "/acme-challenges", "/www/dehydrated"].iter().any(|end| source.ends_with(end)) {
                 self.folders.insert(source.clone());
             }

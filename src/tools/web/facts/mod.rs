@@ -1,4 +1,8 @@
 //! What a survey finds, and what the web servers' files are made from. Deploy carries it between versions as JSON.
+//!
+//! A *survey* collects the facts about one server's sites and web server. `survey` has its type, and `plan` the part of
+//! it that is stored. `challenges` and `trust` are other parts. `learned` has the facts about the other servers, and
+//! `flaw` the faults that a web server's configuration can have.
 
 pub mod challenges;
 pub mod flaw;
@@ -7,5 +11,5 @@ pub mod plan;
 pub mod survey;
 pub mod trust;
 
-/// The web servers include the hand-over from here.
+/// The folder with picored's files for the hand-over, which the web servers include.
 pub const FOLDER: &str = "/etc/picored-web";

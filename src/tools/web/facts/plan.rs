@@ -18,17 +18,18 @@ use super::challenges::Challenges;
 /// This server's sites and their peers. The daemon's children test and mark the sites by it.
 #[derive(Serialize, Deserialize)]
 pub struct HandOverPlan {
+    /// This server's name.
     pub node: String,
     /// The folder of the marks.
     pub marks: PathBuf,
     /// The folder in memory in which marks can be set while the disk cannot be written.
     pub marks_in_memory: Option<PathBuf>,
-    /// Set if the web servers' files support the tests in which a request is handed over like a visitor's, such as that of
-    /// the home page. The files of version 0.6 do not.
+    /// Set if picored's files for the web server support the tests in which a request is handed over like a visitor's,
+    /// such as the test of the home page. The files that version 0.6 has written do not.
     #[serde(default)]
     pub has_real_tests: bool,
-    /// The names that must not be handed over. They are stored because the daemon's user may be unable to read the web
-    /// server's configuration.
+    /// The host names that must not be handed over, because the web server's configuration makes that unsafe. They are
+    /// stored because the daemon's user may be unable to read that configuration.
     #[serde(default)]
     pub forbidden: Vec<String>,
     /// Set if the operator has chosen to do without the hand-over.
@@ -40,10 +41,12 @@ pub struct HandOverPlan {
     pub has_other_proxy: bool,
     /// The peers of all sites. The web servers' files number them from 1.
     pub peers: Vec<Peer>,
+    /// The sites that this server shares with at least one peer.
     pub sites: Vec<SharedSite>,
     /// The web server's container, or `None` if the web server runs on the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<Container>,
+    /// The operator's own settings of the web server, as far as picored's files depend on them.
     #[serde(flatten)]
     pub copied: Copied,
 }
@@ -51,7 +54,9 @@ pub struct HandOverPlan {
 /// Another server to which visitors can be handed over.
 #[derive(PartialEq, Serialize, Deserialize)]
 pub struct Peer {
+    /// The server's name.
     pub node: String,
+    /// The address at which its web server is reached.
     pub addr: IpAddr,
 }
 
@@ -61,6 +66,7 @@ pub struct SharedSite {
     pub app: String,
     /// This server's address for the site.
     pub addr: IpAddr,
+    /// The site's host names.
     pub names: Vec<String>,
     /// Each name's counterpart with or without `www`. The site may or may not serve it.
     pub aliases: Vec<String>,
@@ -69,15 +75,18 @@ pub struct SharedSite {
     /// Set if only one server of the site is in DNS at a time (`publish_max` is 1).
     #[serde(default)]
     pub has_primary: bool,
-    /// The primary that the configuration names, if the standbys are read-only.
+    /// The name of the server that the configuration makes the primary. `None` unless the site's standbys are
+    /// read-only.
     pub only_writer: Option<String>,
 }
 
-/// The facts about a web server's container, which a survey reuses while the container is down.
+/// The facts about a web server's container. They are stored, so that a set-up can reuse them while the container is
+/// down.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Container {
     /// The port for HTTPS inside the container.
     pub port: u16,
+    /// How the web server in the container answers a CA's challenges.
     pub challenges: Challenges,
 }
 
@@ -87,6 +96,7 @@ pub struct Container {
 pub struct Copied(BTreeMap<String, Value>);
 
 impl Copied {
+    /// The setting with this key. `None` if it is missing, or is no `T`.
     pub fn get<T: DeserializeOwned>(&self, key: &str) -> Option<T> {
         T::deserialize(self.0.get(key)?).ok()
     }
@@ -101,6 +111,7 @@ impl Copied {
 }
 
 impl SharedSite {
+    /// The site's host names, and then their aliases.
     pub fn all_names(&self) -> impl Iterator<Item = &String> {
         self.names.iter().chain(&self.aliases)
     }
@@ -112,10 +123,12 @@ impl HandOverPlan {
         format!("{}-web", config.with_extension("").display())
     }
 
+    /// Reads the plan that belongs to the configuration file at `config`. `None` if there is no plan.
     pub fn read(config: &Path) -> Result<Option<Self>, String> {
         Self::read_in(&Self::folder_of(config))
     }
 
+    /// Reads `plan.json` in this folder. `None` if there is no such file.
     pub fn read_in(folder: &str) -> Result<Option<Self>, String> {
         let path = format!("{folder}/plan.json");
         let plan = match fs::read(&path) {
@@ -137,8 +150,9 @@ impl HandOverPlan {
     }
 }
 
-/// The text with which a server answers a test. Its name is in hex, because it may have characters that are not allowed in
-/// a web server's configuration.
+/// The text with which the web server on the server `node` answers a test request, so that the test sees which server
+/// it has reached. The name is in hex, because it may have characters that are not allowed in a web server's
+/// configuration.
 pub fn answer_of(node: &str) -> String {
     node.bytes().fold("picored-".into(), |answer, byte| format!("{answer}{byte:02x}"))
 }

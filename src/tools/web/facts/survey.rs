@@ -1,4 +1,4 @@
-//! All that one server's files are made from.
+//! The facts from which picored's files for one server's web server are made.
 //!
 //! `install` and deploy collect this *survey* on the server, and render from it the files that its web server includes.
 
@@ -11,15 +11,16 @@ use super::challenges::Challenges;
 use super::plan::HandOverPlan;
 use super::trust::Trust;
 
-/// The file in picored's folder that says `yes` or `no`, for a web server with which the operator must choose the
-/// hand-over.
+/// The file in picored's folder that says whether the operator wants the hand-over: `yes` or `no`. Only Traefik needs
+/// it. With the other web servers, the operator chooses the hand-over by adding picored's line.
 pub const CHOICE_FILE: &str = "hand-over";
 
+/// What was found about one server's sites and web server, with the advice for its operator.
 #[derive(Serialize, Deserialize)]
 pub struct WebSurvey {
     /// The sites, and their peers: the servers that visitors can be handed over to.
     pub plan: HandOverPlan,
-    /// The text with which this server answers a test.
+    /// The text with which this server's web server answers a test request. It identifies the server.
     pub answer: String,
     /// All addresses of all servers in picored's configuration.
     pub servers: Vec<IpAddr>,
@@ -32,17 +33,19 @@ pub struct WebSurvey {
     /// For each web server, the advice on how to include picored's file, with all changes that go with that. Each text may
     /// have several lines.
     pub lines: Vec<String>,
+    /// How the operator's own configuration answers a CA's challenges.
     #[serde(default)]
     pub challenges: Challenges,
-    /// A new file that would make the web server keep its connections to the peers.
+    /// The path of a file that picored should add to nginx's configuration, so that nginx keeps its connections to the
+    /// peers open. `None` if no such file is needed or possible.
     pub pools_file: Option<PathBuf>,
     /// The operator's choice in [`CHOICE_FILE`], or `None` if he has not made one.
     pub wants_hand_over: Option<bool>,
-    /// The lines of advice on what the operator must still change, either in the way that the web server is started, or in
-    /// a configuration that has picored's line already.
+    /// The advice on what the operator must still change, apart from adding picored's line. Examples are a missing
+    /// mount of a container, or a setting in a configuration that has the line already.
     #[serde(default)]
     pub preparations: Vec<String>,
-    /// The reasons why renewals would fail once DNS has several servers, each with its remedy.
+    /// The reasons why certificate renewals would fail once DNS has several servers, each with its remedy.
     #[serde(default)]
     pub warnings: Vec<String>,
 }

@@ -13,20 +13,23 @@ use serde::{Deserialize, Serialize};
 use crate::check::https::BUNDLES;
 use crate::tools::host::place::Place;
 
+/// The system's hashed folder.
 pub const HASHED_FOLDER: &str = "/etc/ssl/certs";
 const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const PEM_END: &str = "-----END CERTIFICATE-----";
 
+/// The certificates of the trusted CAs, in each form that a web server may need. All but `bundle` are PEM texts.
 #[derive(Serialize, Deserialize)]
 pub struct Trust {
-    /// The path of the system's trust store.
+    /// The path of the system's bundle.
     pub bundle: String,
-    /// All certificates to trust, as PEM, if any site has a `ca_file`.
+    /// All certificates to trust, if any site has a `ca_file`.
     private: Option<String>,
-    /// The certificates missing from the system's hashed folder, and always at least one. `None` if that folder is not
-    /// used.
+    /// The certificates to trust that the hashed folder lacks. The text has at least one certificate, because a web
+    /// server refuses an empty file. `None` if the hashed folder is not used.
     unhashed: Option<String>,
-    /// A copy of the bundle, for a container. Its next image may lack the bundle, and then the web server would not start.
+    /// A copy of the bundle, for a web server in a container. It cannot rely on the bundle of its image: a later image
+    /// may lack that, and then the web server would not start.
     copy: Option<String>,
 }
 
@@ -38,8 +41,10 @@ impl Trust {
         let wanted = Vec::from_iter(paths.iter().flat_map(|path| certificates(path.as_ref())));
         let private = if ca_files.iter().any(Option::is_some) { Some(wanted.concat()) } else { None };
 
+        // The files in the hashed folder have names such as `4042bcee.0`.
         let hashed = Place::Host.matching(&Path::new(HASHED_FOLDER).join("*.0")).unwrap_or_default();
         let hashed = Vec::from_iter(hashed.iter().flat_map(|path| certificates(path)));
+        // The folder is of use only if some site trusts the system's CAs. A container does not see it.
         let uses_folder = paths.contains(bundle) && !hashed.is_empty() && !is_for_container;
         let unhashed = if uses_folder { Some(first_and_missing(&wanted, &hashed)) } else { None };
 
@@ -53,10 +58,12 @@ impl Trust {
         self.private.as_deref().filter(|pem| !pem.is_empty())
     }
 
+    /// The copy of the bundle for a container, unless there is none or it is empty.
     pub fn copy(&self) -> Option<&str> {
         self.copy.as_deref().filter(|pem| !pem.is_empty())
     }
 
+    /// The certificates that a web server needs besides the hashed folder. `None` if it should not use that folder.
     pub fn unhashed(&self) -> Option<&str> {
         self.unhashed.as_deref().filter(|pem| !pem.is_empty())
     }

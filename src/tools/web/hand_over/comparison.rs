@@ -27,10 +27,12 @@ const CHANGING: [&str; 6] = ["age", "date", "etag", "expires", "last-modified", 
 /// The prefixes of the headers that browsers reject if they come twice.
 const SINGLE: [&str; 2] = ["access-control-allow-", "cross-origin-"];
 
-/// Describes how all the `handed` pages differ from the `direct` ones. A value that varies among the `direct` pages, such
-/// as a nonce, does not count.
+/// Describes how the `handed` pages differ from the `direct` ones, in words that follow "the home page". Only a
+/// difference that all `handed` pages have counts. A header whose value varies among the `direct` pages, such as a
+/// nonce, is not compared.
 pub fn difference(direct: &[Page], handed: &[Page]) -> Option<String> {
     let (first, status) = (direct.first()?, handed.first()?.status);
+    // If the status varies within either list, the application is unsteady, and nothing can be concluded.
     if handed.iter().any(|page| page.status != status)
         || direct.iter().any(|page| page.status != first.status)
     {

@@ -29,6 +29,7 @@ use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
 
+/// Runs the command with the arguments `STEP CONFIG`. Returns the exit code.
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let step = args.next().unwrap_or_default();
     let config = PathBuf::from(args.next().unwrap_or_default());
@@ -42,7 +43,7 @@ fn perform(step: &str, config: &Path) -> Result<String, String> {
     }
     let Some(plan) = HandOverPlan::read(config)? else { return Ok(String::new()) };
 
-    // The web server has another user.
+    // The web server runs as another user, and must be able to read the marks.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     let about_marks = |error| format!("cannot write to {}: {error}", plan.marks.display());
     match HandOverJob::parse(step) {
@@ -50,6 +51,8 @@ fn perform(step: &str, config: &Path) -> Result<String, String> {
         Some(HandOverJob::Mark) => {
             let written =
                 io::read_to_string(io::stdin()).and_then(|input| marks::write(&plan, MarksMessage(&input)));
+            // Traefik cannot look at the marks, so its file is rewritten to match them. That is done even if writing a
+            // mark has failed.
             let followed = follow_marks(&plan, &HandOverPlan::folder_of(config));
             written.map_err(about_marks).and(followed).map(|()| String::new())
         }
@@ -63,7 +66,9 @@ fn test(plan: &HandOverPlan) -> String {
     plan.sites.iter().map(|site| json::text(&tester.test(site)) + "\n").collect()
 }
 
-/// Tests each site and the relay, updates the names' links, and returns the message for the daemon.
+/// Tests each site, and updates the links through which the web server sees the marks of its host names. Then it tests
+/// the relay. Returns the message for the daemon: each site's result, and the servers that would make a certificate's
+/// renewal fail.
 fn prove(plan: &HandOverPlan, config: &Path) -> io::Result<String> {
     let mut tester = plan.tester();
     let mut output = String::new();
@@ -71,6 +76,7 @@ fn prove(plan: &HandOverPlan, config: &Path) -> io::Result<String> {
     marks::unlink_unknown_names(plan)?;
     for site in &plan.sites {
         let proof = tester.test(site);
+        // `peers` are the other servers that the test has found usable for this host name.
         for (name, peers) in &proof.links {
             marks::link(plan, site, name, peers.as_deref())?;
         }

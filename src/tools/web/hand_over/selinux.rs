@@ -1,15 +1,17 @@
-//! Names SELinux where it can be what blocks the hand-over, as on AlmaLinux and Rocky.
+//! Finds out whether SELinux may be what blocks the hand-over, as on AlmaLinux and Rocky, and gives advice on that.
 
 use std::fs;
 use std::path::Path;
 
+/// Where the kernel shows SELinux's state.
 pub const FILE_SYSTEM: &str = "/sys/fs/selinux";
 /// The SELinux booleans that let a web server connect to the ports for HTTP. One is enough.
 const BOOLEANS: [&str; 2] = ["httpd_can_network_connect", "httpd_can_network_relay"];
 
-/// The advice for a broken hand-over, if SELinux is enforcing. The file of a boolean has its current value, and then its
-/// pending one.
+/// The advice for a broken hand-over, or `None` unless SELinux is enforcing. `file_system` is [`FILE_SYSTEM`], except
+/// in tests.
 pub fn advice(file_system: &Path) -> Option<&'static str> {
+    // Each file begins with the current value, 0 or 1.
     let is_on = |path: &str| fs::read(file_system.join(path)).is_ok_and(|value| value.starts_with(b"1"));
 
     if !is_on("enforce") {

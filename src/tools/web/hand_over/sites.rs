@@ -15,10 +15,11 @@ use crate::tools::web::facts::plan::{Copied, HandOverPlan, Peer, SharedSite};
 use crate::tools::web::marks::{MARKS, MARKS_IN_MEMORY};
 use crate::tools::web::names::names_of_app;
 
-/// The most peers that one site can have. Each takes one of nginx's ten internal redirects.
+/// The most peers that one site can have. nginx allows a request only ten internal redirects, and trying a peer takes
+/// one.
 const PEERS_MAX: usize = 4;
 
-/// The part of the plan that follows from picored's configuration.
+/// The part of the plan that follows from picored's configuration. The facts about the web server are left empty.
 pub fn plan(config: &Config, own: &Server) -> HandOverPlan {
     let mut plan = HandOverPlan {
         node: own.name.to_string(),
@@ -46,7 +47,8 @@ pub fn plan(config: &Config, own: &Server) -> HandOverPlan {
 
 /// Adds a site for each app that has both host names and peers. `taken` collects the names that belong to an app.
 fn add_sites(plan: &mut HandOverPlan, config: &Config, own: &Server, taken: &mut BTreeSet<String>) {
-    // A name belongs to one app: the one whose handler updates its DNS records, or else the first that checks it.
+    // A host name belongs to only one app: the one whose handler updates its DNS records, or else the first that checks
+    // it. `managed` lists the DNS names that handlers update, each with its handler.
     let managed = lookup::managed(config);
     let mut apps = Vec::from_iter(&own.apps);
     // `false` sorts first, so the apps with such a handler get their names first.
@@ -57,6 +59,7 @@ fn add_sites(plan: &mut HandOverPlan, config: &Config, own: &Server, taken: &mut
         names.retain(|name| is_covered(config, app, name) && !taken.contains(name));
         taken.extend(names.iter().cloned());
         let peers = peers_for(config, own, app);
+        // The app's address on this server. IPv4 is preferred.
         let Some(&addr) = addresses.iter().min_by_key(|addr| addr.is_ipv6()) else { continue };
 
         if !names.is_empty() && !peers.is_empty() {
@@ -78,8 +81,8 @@ fn add_sites(plan: &mut HandOverPlan, config: &Config, own: &Server, taken: &mut
     }
 }
 
-/// Whether the hand-over covers this name. It must not be among the app's untested names, and must be safe as a folder's
-/// name.
+/// Whether the hand-over covers this host name. The operator must not have listed it in the app's `untested_names`. And
+/// it must be safe as a folder's name, because the marks have a folder for each host name.
 fn is_covered(config: &Config, app: &str, name: &str) -> bool {
     let mut apps = config.agent.apps.iter().filter(|other| *other.check.name == *app);
     name.starts_with(char::is_alphanumeric)
@@ -87,8 +90,8 @@ fn is_covered(config: &Config, app: &str, name: &str) -> bool {
         && !apps.any(|app| app.check.names.untested.contains(&name.into()))
 }
 
-/// The app's peers, in order: the servers in `prefer`, and then those that follow this one in the configuration, as in a
-/// ring.
+/// The app's peers, the best first. The servers in the app's setting `prefer` come first, in that order. The others
+/// follow in the order of the configuration, beginning after this server and wrapping around at the end.
 fn peers_for(config: &Config, own: &Server, app: &str) -> Vec<Peer> {
     let ring = config.servers.iter().cycle().skip_while(|server| server.name != own.name);
     let others = ring.skip(1).take(config.servers.len() - 1);
@@ -110,6 +113,7 @@ fn as_peer(own: &Server, other: &Server, app: &str) -> Option<Peer> {
     Some(Peer { node: other.name.to_string(), addr })
 }
 
+/// The app's settings for the safety rules, which say whether it has a primary and standbys.
 fn policy_of<'a>(config: &'a Config, app: &str) -> Option<&'a AppPolicy> {
     config.agent.apps.iter().find(|other| *other.check.name == *app).map(|settings| &settings.policy)
 }

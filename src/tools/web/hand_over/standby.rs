@@ -1,4 +1,7 @@
 //! Tests that a read-only standby refuses writes, with an empty POST to a path that no application has.
+//!
+//! picored's line refuses such a write with status 503 and the header `Picored-Read-Only`. The *plan* lists this
+//! server's sites.
 
 use crate::tools::host::page::Page;
 use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
@@ -32,20 +35,23 @@ impl Writes {
 /// Finds out what this server does with writes as a standby. Returns `None` for a site without a primary, and on the
 /// primary of read-only standbys.
 pub fn test(plan: &HandOverPlan, site: &SharedSite) -> Option<Writes> {
+    // `only_writer` is set only if the site's standbys are read-only. Otherwise there is nothing to test.
     let Some(writer) = &site.only_writer else {
         return if site.has_primary { Some(Writes::Taken) } else { None };
     };
-    // `writer` is the primary that the configuration names, but a promotion may have changed the roles. So a server is
-    // tested whenever it is marked read-only.
-    if (*writer == plan.node || plan.is_marked_primary(site)) && !plan.is_marked_read_only(site) {
+    // The primary is not tested. `writer` is the primary that the configuration names, but a promotion may have changed the
+    // roles. So a server that is marked read-only is tested in any case.
+    let seems_primary = *writer == plan.node || plan.is_marked_primary(site);
+    if seems_primary && !plan.is_marked_read_only(site) {
         return None;
     }
 
+    // This result stays if every host name redirects.
     let mut writes = Writes::Unproven("it redirects a test write, so it lacks picored's line".into());
     for name in &site.names {
         match post(site, name) {
             Ok(page) if is_refusal(&page) => writes = Writes::Refused,
-            // The name has no application of its own.
+            // A name that only redirects has no application of its own, and so takes no write.
             Ok(page) if page.status / 100 == 3 => {}
             Ok(page) => {
                 return Some(Writes::Unproven(format!("{name} answers a test write with {}", page.status)));
@@ -64,10 +70,12 @@ impl SharedSite {
     }
 }
 
+/// Whether the page is the answer with which picored's line refuses a write.
 fn is_refusal(page: &Page) -> bool {
     page.status == 503 && page.header("picored-read-only").is_some()
 }
 
+/// Sends the test write to this server's web server, for one host name of the site.
 fn post(site: &SharedSite, name: &str) -> Result<Page, String> {
     let mut secure = request(site, name, TEST_PATH, "Content-Length: 0\r\n");
     secure.extras.is_post = true;

@@ -26,21 +26,25 @@ use crate::tools::web::names::https_checks;
 use crate::tools::web::servers::WebServers;
 use crate::view::is_private;
 
-/// The survey as a line of JSON. It is empty if this server has never shared a site.
+/// The survey as a line of JSON, for the configuration file at `path`. It is empty if this server has never shared a
+/// site.
 pub fn text(path: &Path) -> Result<String, String> {
     let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
+    // Nobody can be asked here, so the closure makes no choice.
     Ok(WebSurvey::of(&config, &|_| None).map(|survey| json::text(&survey) + "\n").unwrap_or_default())
 }
 
 impl WebSurvey {
     /// Surveys this server. Returns `None` if it has never shared a site.
     ///
-    /// `choose` is called with the web server's caveat if the operator must choose the hand-over, and no choice is stored.
+    /// With Traefik, the operator must choose the hand-over after reading a warning, the *caveat*. If no choice is
+    /// stored, `choose` is called with that warning. It returns the operator's answer, or `None` if he cannot be asked.
     pub fn of(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<Self> {
         survey(config, choose)
     }
 }
 
+/// See [`WebSurvey::of`].
 fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<WebSurvey> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
     let mut plan = sites::plan(config, own);
@@ -92,7 +96,9 @@ fn add_advice(survey: &mut WebSurvey, config: &Config, web_servers: &WebServers)
     }
 }
 
-/// The address at which the web server can send a request to itself. A container does not have the host's address.
+/// The address at which the web server can send a request to itself. It is one of this server's IPv4 addresses that a
+/// network interface really has, or else 127.0.0.1. A container always gets 127.0.0.1, because it does not have the
+/// host's addresses.
 fn local_address(own: &Server, plan: &HandOverPlan) -> IpAddr {
     match all_addresses(own).find(|addr| addr.is_ipv4() && advertise::is_own(*addr)) {
         Some(addr) if plan.container.is_none() => addr,
@@ -109,10 +115,13 @@ fn stored_choice() -> Option<bool> {
 fn describe_web_server(plan: &mut HandOverPlan, web_servers: &WebServers) {
     let stored = HandOverPlan::read_in(FOLDER).unwrap_or_default();
     let is_first_install = !Path::new(CONFIG_DEFAULT).exists();
+    // A proxy that cannot hand over is recorded only by the first install, and then kept. So an upgrade does not make
+    // an existing installation begin to warn.
     plan.has_other_proxy = web_servers.has_other_proxy()
         && (is_first_install || stored.as_ref().is_some_and(|stored| stored.has_other_proxy));
 
-    // A container that is down shows nothing, so the last survey of it still applies.
+    // If the web server was in a container and nothing listens now (`is_silent`), the container is down. Its
+    // configuration cannot be read then, so the stored facts still apply.
     if let Some(stored) = stored.filter(|stored| stored.container.is_some() && web_servers.is_silent()) {
         plan.container = stored.container;
         plan.copied = stored.copied;
@@ -120,7 +129,8 @@ fn describe_web_server(plan: &mut HandOverPlan, web_servers: &WebServers) {
         return;
     }
 
-    // A container that has yet to start is assumed to listen at the usual port.
+    // `is_absent` means that the web server may be a container that has yet to start. It is assumed to listen at the
+    // usual port.
     let challenges = Challenges { is_unread: true, ..Challenges::default() };
     let awaited = web_servers.is_absent().then_some(Container { port: 443, challenges });
     plan.container = web_servers.container().or(awaited);
@@ -132,23 +142,27 @@ fn describe_web_server(plan: &mut HandOverPlan, web_servers: &WebServers) {
 
 /// Whether the web server's configuration can be read, and has nothing that forbids handing this name over.
 fn is_safe_to_hand_over(plan: &HandOverPlan, web_servers: &WebServers, name: &str) -> bool {
+    // `true` asks for the flaws on the assumption that picored's line is in effect for the name.
     web_servers.flaws(plan, name, true).iter().all(|flaw| !flaw.forbids() && *flaw != Flaw::Unreadable)
 }
 
+/// The addresses that the configuration has for a server: those of its apps, and its general ones.
 fn all_addresses(server: &Server) -> impl Iterator<Item = IpAddr> {
     server.apps.iter().flat_map(|(_, addresses)| addresses).chain(&server.addrs).copied()
 }
 
-/// The public address that this server's connections to the peer come from. A private one is left out, because it may be a
-/// stranger's at the peer's provider. Connecting a UDP socket sends nothing.
+/// The address that this server's connections to the peer come from, if it is public. The peer will trust requests from
+/// it. A private address is left out, because in the peer's network it may belong to a stranger.
 fn source_towards(peer: IpAddr) -> Option<IpAddr> {
     let any: IpAddr =
         if peer.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    // Connecting a UDP socket makes the kernel choose the source address, and sends nothing.
     let socket = UdpSocket::bind((any, 0)).ok()?;
     socket.connect((peer, 443)).ok()?;
     Some(socket.local_addr().ok()?.ip()).filter(|source| !is_private(*source))
 }
 
+/// The first `ca_file` of the site's HTTPS checks.
 fn ca_file<'a>(config: &'a Config, site: &SharedSite) -> Option<&'a str> {
     https_checks(config, &site.app).into_iter().find_map(|request| request.tls.as_ref()?.ca_file.as_deref())
 }

@@ -5,7 +5,8 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::{fs, io};
 
-/// Makes sure that the path is a regular file. A link is replaced in one step.
+/// Makes sure that the path is a regular file, and creates an empty one if not. A link is replaced atomically, by a
+/// rename.
 pub fn set_file(path: &Path) -> io::Result<()> {
     if path.is_file() && !path.is_symlink() {
         return Ok(());
@@ -26,7 +27,7 @@ pub fn set_link(path: &Path, target: &Path) -> io::Result<()> {
     symlink(target, path)
 }
 
-/// Deletes everything in the folder except the `wanted` names.
+/// Deletes everything in the folder except the `wanted` names. Unwanted folders are deleted with their contents.
 pub fn keep_only(folder: &Path, wanted: &[String]) -> io::Result<()> {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         if wanted.iter().any(|name| entry.file_name() == **name) {

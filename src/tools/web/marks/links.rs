@@ -13,12 +13,14 @@ use super::{OUT, file_names, links_folder};
 use crate::safety::hand_over::Mark;
 use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 
-/// Makes the links of one name. `peers` are those to which it can be handed over. If the name lacks picored's line,
-/// `peers` is `None`, and all its links are removed.
+/// Makes the links of one host name. `peers` are those to which it can be handed over. If the name lacks picored's
+/// line, `peers` is `None`, and all its links are removed.
 pub fn link(plan: &HandOverPlan, site: &SharedSite, name: &str, peers: Option<&[IpAddr]>) -> io::Result<()> {
     let folder = links_folder(plan, name);
     let Some(peers) = peers else { return keep_only(&folder, &[]) };
 
+    // `Mark::Out` gives the names of all marks that can ever be set. Each link leads to the app's mark of the same
+    // name.
     let wanted = file_names(peers.iter().copied(), Mark::Out);
     fs::create_dir_all(&folder)?;
     for entry in &wanted {
@@ -27,13 +29,14 @@ pub fn link(plan: &HandOverPlan, site: &SharedSite, name: &str, peers: Option<&[
     keep_only(&folder, &wanted)
 }
 
-/// Removes the links of the names that are no longer in the plan.
+/// Removes the links of the host names that are no longer in the plan, which lists this server's sites.
 pub fn unlink_unknown_names(plan: &HandOverPlan) -> io::Result<()> {
     let names = plan.sites.iter().flat_map(SharedSite::all_names);
     keep_only(&plan.marks.join("sites"), &Vec::from_iter(names.cloned()))
 }
 
-/// Whether the last test that got an answer has found picored's line in effect for the name.
+/// Whether the last test that got an answer has found picored's line in effect for the name. Every name with the line
+/// has the link [`OUT`], even without peers.
 pub fn had_line(plan: &HandOverPlan, name: &str) -> bool {
     links_folder(plan, name).join(OUT).is_symlink()
 }
@@ -43,8 +46,10 @@ pub fn was_reached(plan: &HandOverPlan, name: &str, peer: IpAddr) -> bool {
     links_folder(plan, name).join(peer.to_string()).is_symlink()
 }
 
-/// Records that a site's hand-over works, if it does now, and returns whether it ever has. deploy deletes that record for a
-/// site without picored's line.
+/// Returns whether the site's hand-over has ever worked. If it `works` now, that is first recorded in the file
+/// `worked/APP`. Deploy deletes that file for a site without picored's line.
+///
+/// The result is always false if the operator has chosen to do without the hand-over.
 pub fn has_ever_worked(plan: &HandOverPlan, site: &SharedSite, works: bool) -> bool {
     if plan.is_waived {
         return false;

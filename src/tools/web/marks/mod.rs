@@ -1,9 +1,12 @@
 //! The marks: the files that a web server looks for to decide whether it hands a request over.
 //!
-//! A mark X has two parts. `sites/NAME/X`, where NAME is a host name, is a link to `apps/APP/X`. The hand-over's test makes
-//! that link once it has seen the hand-over work (`links`). The daemon's verdict makes the empty file at its end (`setting`).
-//! The web server follows the link, so it finds X only if both exist, and so do the tools (`reading`). For example, `pass` and
-//! `192.0.2.2` together send all visitors to the *peer* (the other server) with that address.
+//! A mark has two parts, a link and an empty file. For the mark X, the host name NAME and its app APP, the link
+//! `sites/NAME/X` leads to the file `apps/APP/X`. The hand-over's test makes the link once it has seen the hand-over
+//! work (`links`). The daemon's child creates the file while the mark is to be set (`setting`). The web server follows
+//! the link, so it finds the mark only if both parts exist. picored's tools look in the same way (`reading`).
+//!
+//! For example, the marks `pass` and `192.0.2.2` together send all visitors to the *peer* (the other server) with that
+//! address.
 
 mod files;
 mod links;
@@ -19,7 +22,9 @@ pub use links::{had_line, has_ever_worked, link, unlink_unknown_names, was_reach
 pub use reading::{NameMarks, is_out_without, is_primary_for_anyone, of_name, passes_to};
 pub use setting::write;
 
+/// The folder of the marks on the disk. It has `sites/` and `apps/`.
 pub const MARKS: &str = "/var/lib/picored-web";
+/// The folder in which marks can be set even while the disk cannot be written.
 pub const MARKS_IN_MEMORY: &str = "/run/picored-web";
 
 /// The mark that makes this server refuse the visitors of other servers.
@@ -29,8 +34,8 @@ const WRITES: &str = "writes";
 /// The mark that makes this server pass all its visitors' requests on. The remaining marks are named after the addresses of
 /// the peers that may get them.
 const PASS: &str = "pass";
-/// The folder in `apps/` with a file for each name whose writes are refused. The web server looks there directly, not
-/// through a link, so that no failed test can lift the refusal.
+/// The folder in `apps/` with a file for each host name whose writes are refused. The web server looks there directly.
+/// A link would be removed after a failed test of the hand-over, and a standby would then take writes.
 pub const READ_ONLY_FOLDER: &str = ".read-only";
 /// The file in [`READ_ONLY_FOLDER`] that is set if all sites refuse writes. Then the names that picored does not know
 /// refuse them too.
@@ -38,12 +43,13 @@ pub const ANY_NAME: &str = "_any";
 /// The folder in `apps/` with a file for each app whose primary this server is.
 const PRIMARY_FOLDER: &str = ".primary";
 
-/// The names of the files that express this mark, with these peers to take the visitors:
+/// The names of the files that must exist for a site. `mark` is the daemon's decision on what this server does with the site's
+/// visitors, and `peers` are the servers that may take them.
 ///
-/// - `In` has only the peers' addresses.
-/// - `Standby` adds [`WRITES`], if there is a peer.
-/// - `Doubt` also adds [`PASS`], if there is a peer.
-/// - `Out` also adds [`OUT`], even without a peer. So it gives all the names that are possible.
+/// - `In` (serve the visitors here) has only the peers' addresses.
+/// - `Standby` (pass writes on) adds [`WRITES`], if there is a peer.
+/// - `Doubt` (pass all requests on) also adds [`PASS`], if there is a peer.
+/// - `Out` (refuse other servers' visitors too) also adds [`OUT`], even without a peer. So it gives all possible names.
 fn file_names(peers: impl Iterator<Item = IpAddr>, mark: Mark) -> Vec<String> {
     let mut names = Vec::from_iter(peers.map(|addr| addr.to_string()));
     if mark != Mark::In && !names.is_empty() {

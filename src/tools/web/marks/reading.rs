@@ -16,14 +16,19 @@ use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 
 /// The marks that are in effect for one name, for a web server that cannot look at the files itself.
 pub struct NameMarks {
+    /// Set if writes must be refused.
     pub is_read_only: bool,
+    /// Set if the visitors of other servers must be refused.
     pub is_out: bool,
+    /// Set if writes are handed over to a peer.
     pub passes_writes: bool,
+    /// Set if all requests of visitors are handed over to a peer.
     pub passes_all: bool,
-    /// The number of the first peer that may get the name's visitors.
+    /// The first peer that may get the name's visitors, by the number that it has in the web server's files.
     pub peer: Option<usize>,
 }
 
+/// Reads the marks of one host name of the site.
 pub fn of_name(plan: &HandOverPlan, site: &SharedSite, name: &str) -> NameMarks {
     let has = |entry: &str| links_folder(plan, name).join(entry).is_file();
     let peer = plan.peers_of(site).into_iter().find(|(_, peer)| has(&peer.addr.to_string()));
@@ -36,7 +41,7 @@ pub fn of_name(plan: &HandOverPlan, site: &SharedSite, name: &str) -> NameMarks 
     }
 }
 
-/// Whether the web server is told to pass all visitors on, and may choose this peer.
+/// Whether this server is out for the host name, passes all its visitors on, and may send them to this peer.
 pub fn passes_to(plan: &HandOverPlan, name: &str, peer: IpAddr) -> bool {
     [OUT, PASS, &peer.to_string()].iter().all(|entry| links_folder(plan, name).join(entry).is_file())
 }
@@ -59,8 +64,10 @@ impl HandOverPlan {
     }
 }
 
-/// Whether this server is the app's primary. This works for a user who can read neither the configuration nor the plan. It
-/// reads the marks in memory, because those do not outlast a reboot.
+/// Whether this server is the app's primary. Any user can call this, even one who can read neither the configuration
+/// nor `plan.json`.
+///
+/// It reads the marks in memory. Those on the disk outlast a reboot, and so may be out of date.
 pub fn is_primary_for_anyone(app: &str) -> Result<bool, String> {
     let memory = Path::new(MARKS_IN_MEMORY);
     if !is_daemon_running() || !memory.join(PRIMARY_FOLDER).is_dir() {
@@ -75,6 +82,8 @@ pub fn is_primary_for_anyone(app: &str) -> Result<bool, String> {
 /// Whether the daemon that has set the marks still exists. The link `running` points to its `/proc/PID/stat`.
 fn is_daemon_running() -> bool {
     let target = fs::read_link(Path::new(MARKS).join("running")).unwrap_or_default();
+    // The parts of the path are `/`, `proc` and the PID.
     let daemon = target.iter().nth(2).and_then(|pid| Pid::from_raw(pid.to_str()?.parse().ok()?));
+    // Only ESRCH means that the process is gone. A user who may not signal it gets another error.
     daemon.is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
 }

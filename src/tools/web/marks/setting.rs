@@ -1,8 +1,11 @@
 //! Sets and clears the marks below `apps/`, as the daemon's message says. The daemon's child `mark` calls this.
 //!
-//! A mark is set while its file exists. That must also work while the disk cannot be written. So while the mark X is not set,
-//! `apps/APP/X` is a link to a missing file under /run, and creating that file sets the mark without the disk. A set mark is
-//! written to the disk too, because it must outlast a reboot, and a container may mount only the folder on the disk.
+//! A mark is set while its file exists. Setting one must also work while the disk cannot be written. So each mark that
+//! is not set is prepared as a dangling link: `apps/APP/X` leads to a missing file under /run, which is in memory.
+//! Creating that file sets the mark without touching the disk.
+//!
+//! A mark that is set is also written to the disk, as a regular file in place of the link. That is because it must
+//! outlast a reboot, and because a container may mount only the folder on the disk.
 
 use std::os::unix::process::parent_id;
 use std::path::PathBuf;
@@ -16,6 +19,7 @@ use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 
 /// One folder in `apps/`: that of a site, [`READ_ONLY_FOLDER`] or [`PRIMARY_FOLDER`].
 struct MarkFolder<'a> {
+    /// The folder's name. For a site, it is the app's name.
     name: &'a str,
     /// All marks that can be set in this folder.
     possible: Vec<String>,
@@ -28,7 +32,8 @@ pub fn write(plan: &HandOverPlan, message: MarksMessage<'_>) -> io::Result<()> {
     let mut folders = vec![MarkFolder::read_only(plan, message), MarkFolder::primary(plan, message)];
     folders.extend(message.sites().filter_map(|marks| MarkFolder::of_site(plan, &marks)));
 
-    // The disk comes second, because it may hang. Without root, the folder in memory may be missing.
+    // The marks are written to memory first, because the disk may hang. Errors are ignored here, because the folder in
+    // memory may be missing if picored does not run as root.
     for folder in &folders {
         let _ = folder.write_to_memory(plan);
     }
@@ -36,6 +41,7 @@ pub fn write(plan: &HandOverPlan, message: MarksMessage<'_>) -> io::Result<()> {
     // `running` leads to the daemon's entry in /proc, so it dangles once the daemon is gone. Apache then ignores the marks.
     let mut result = set_link(&plan.marks.join("running"), format!("/proc/{}/stat", parent_id()).as_ref());
     for folder in &folders {
+        // A failed write to the disk does no harm if the marks in memory have had the wanted effect.
         if let Err(error) = folder.write_to_disk(plan)
             && !folder.is_in_effect(plan)
         {
@@ -46,20 +52,25 @@ pub fn write(plan: &HandOverPlan, message: MarksMessage<'_>) -> io::Result<()> {
 }
 
 impl<'a> MarkFolder<'a> {
-    /// Returns `None` if the plan has no site for this app.
+    /// The folder with one site's marks. Returns `None` if the plan, which lists this server's sites, has none for this
+    /// app.
     fn of_site(plan: &HandOverPlan, marks: &SiteMarks<'a>) -> Option<Self> {
         let peers = plan.peers_of(plan.sites.iter().find(|site| site.app == marks.app)?);
 
+        // The plan's peers are the servers that the web server is set up to reach. Only those can be takers.
         let known = marks.takers.iter().filter_map(|node| peers.iter().find(|(_, peer)| peer.node == *node));
         // The takers come best first, and `places` is how many of them may get the visitors.
         let chosen = known.take(marks.places).map(|(_, peer)| peer.addr);
         Some(Self {
             name: marks.app,
+            // `Mark::Out` with all peers gives every file name that can occur.
             possible: file_names(peers.iter().map(|(_, peer)| peer.addr), Mark::Out),
             wanted: file_names(chosen, marks.mark),
         })
     }
 
+    /// The folder with a file for each host name that refuses writes. That is possible for the sites with read-only
+    /// standbys, which are those with an `only_writer`.
     fn read_only(plan: &HandOverPlan, message: MarksMessage<'_>) -> Self {
         Self {
             name: READ_ONLY_FOLDER,
@@ -68,12 +79,14 @@ impl<'a> MarkFolder<'a> {
         }
     }
 
+    /// The folder with a file for each app whose primary this server is.
     fn primary(plan: &HandOverPlan, message: MarksMessage<'_>) -> Self {
         let possible = plan.sites.iter().filter(|site| site.has_primary).map(|site| site.app.clone());
         let wanted = message.primary_apps().map(String::from);
         Self { name: PRIMARY_FOLDER, possible: possible.collect(), wanted: wanted.collect() }
     }
 
+    /// Makes the folder in memory contain exactly the wanted marks.
     fn write_to_memory(&self, plan: &HandOverPlan) -> io::Result<()> {
         let Some(folder) = self.in_memory(plan) else { return Ok(()) };
 
@@ -84,6 +97,7 @@ impl<'a> MarkFolder<'a> {
         keep_only(&folder, &self.wanted)
     }
 
+    /// Gives the folder on the disk a file for each wanted mark, and a dangling link for each other possible one.
     fn write_to_disk(&self, plan: &HandOverPlan) -> io::Result<()> {
         let folder = self.on_disk(plan);
         fs::create_dir_all(&folder)?;
@@ -91,8 +105,9 @@ impl<'a> MarkFolder<'a> {
             set_file(&folder.join(entry))?;
         }
 
-        // Each mark that is not wanted becomes a link to its place in memory. If the file there could not be removed, such
-        // a link would set the mark. The entry is then deleted instead.
+        // Each mark that is not wanted becomes a link to its place in memory. If a file is still there because it could
+        // not be removed, such a link would set the mark. So that mark gets no link, and `keep_only` deletes it from
+        // the disk.
         let mut kept = self.wanted.clone();
         for entry in self.possible.iter().filter(|entry| !self.wanted.contains(entry)) {
             let Some(memory) = self.in_memory(plan) else { continue };
@@ -123,7 +138,8 @@ impl<'a> MarkFolder<'a> {
     }
 }
 
-/// The files in [`READ_ONLY_FOLDER`] that make the chosen sites refuse writes.
+/// The files in [`READ_ONLY_FOLDER`] that make the chosen sites refuse writes: one for each host name. If all sites are
+/// chosen, [`ANY_NAME`] is added, so that unknown host names refuse writes too.
 fn read_only_entries(plan: &HandOverPlan, is_chosen: impl Fn(&SharedSite) -> bool) -> Vec<String> {
     let sites = plan.sites.iter().filter(|site| is_chosen(site));
     let mut names = Vec::from_iter(sites.flat_map(SharedSite::all_names).cloned());

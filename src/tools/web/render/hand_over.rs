@@ -24,30 +24,33 @@ const TEST_VISITOR: &str = "192.0.2.255";
 /// A pattern for an odd last digit of the visitor's address, in decimal or hex. It splits the visitors into two halves,
 /// which try different peers first. So two peers share the load, and each visitor stays with one.
 pub const ODD: &str = "[13579bdf]";
+/// The opposite of [`ODD`].
 const EVEN: &str = "[^13579bdf]";
 /// The most idle connections that are kept for one name and one peer.
 pub const KEPT_MAX: usize = 32;
 /// How long an idle connection to a peer is kept.
 pub const IDLE_SECS: usize = 10;
-/// The `Retry-After` header with which a read-only standby refuses a write.
+/// The value of the `Retry-After` header with which a read-only standby refuses a write.
 const RETRY_AFTER_SECS: usize = 30;
 
 /// Rendered files: each one's name in picored's folder, and its content.
 pub type Rendered = Vec<(&'static str, String)>;
 
-/// The input from which the adapters render one server's files for the hand-over.
+/// The input from which one server's files for the hand-over are rendered, for each kind of web server.
 pub struct HandOverInput<'a> {
     /// What was found on this server: its sites, their peers, and the web server's settings.
     pub own: &'a WebSurvey,
     /// What deploy has found on the other servers.
     pub learned: &'a Learned,
+    /// The input for the relay, which the hand-over's files may include.
     pub relay: &'a RelayInput,
     /// The folder that the files will be in.
     pub folder: &'a str,
 }
 
 impl HandOverInput<'_> {
-    /// The files that belong to no single web server.
+    /// The files that belong to no single web server: the text with which this server answers a test, the list of its
+    /// sites (`plan.json`), the trusted certificates, and the operator's choice of the hand-over.
     pub fn common_files(&self) -> Rendered {
         let WebSurvey { answer, plan, trust, wants_hand_over, .. } = self.own;
         let plan = serde_json::to_string_pretty(plan).unwrap_or_default() + "\n";
@@ -66,7 +69,8 @@ impl HandOverInput<'_> {
         files
     }
 
-    /// Adds the common values to a web server's own.
+    /// Adds the common values to those of one web server. `only_if` makes a value with which a template keeps or drops
+    /// some lines.
     pub fn values(&self, own_values: Value) -> Value {
         let Self { own, folder, .. } = *self;
         let common = json!({
@@ -74,6 +78,7 @@ impl HandOverInput<'_> {
             "marks": own.plan.marks,
             "answer": own.answer,
             "port": self.port(),
+            // Whether any site has a primary, and whether any has read-only standbys.
             "primaries": only_if(own.plan.sites.iter().any(|site| site.has_primary)),
             "standbys": only_if(own.plan.sites.iter().any(|site| site.only_writer.is_some())),
             "read_only": format!("apps/{READ_ONLY_FOLDER}"),
@@ -98,6 +103,9 @@ impl HandOverInput<'_> {
         self.own.plan.container.as_ref().map_or(443, |container| container.port)
     }
 
+    /// The file with the CAs by which the web server verifies its peers. The first choice is `private.pem`, which
+    /// exists if a site names CAs of its own. The next is `bundle.pem`, a container's copy of the system's CAs.
+    /// Otherwise it is the system's file.
     fn ca_file(&self) -> String {
         let Self { own, folder, .. } = *self;
         match (own.trust.private(), own.trust.copy()) {
@@ -107,8 +115,9 @@ impl HandOverInput<'_> {
         }
     }
 
-    /// The addresses that may hand a request over to this server. Never empty, because the web servers refuse an empty
-    /// list.
+    /// The addresses that may hand a request over to this server: those of all servers in the configuration, and those
+    /// from which deploy has seen them connect. The web servers refuse an empty list, so [`HOP`] stands in if there are
+    /// none.
     pub fn senders(&self) -> Vec<String> {
         let sources = self.learned.sources.iter().map(|source| &source.addr);
         let mut senders =
@@ -138,8 +147,9 @@ impl HandOverInput<'_> {
     }
 }
 
-/// Whether the site's connections to its peers are kept open. Not with a primary: a standby hands over all the time, and on
-/// a kept connection its visitors would wait longer when the primary dies.
+/// Whether the site's connections to its peers are kept open. They are not if the site has a primary. Its standbys hand
+/// requests over all the time, and when the primary dies, a request on a kept connection would wait longer than one on
+/// a new connection.
 pub fn keeps_connections(site: &SharedSite) -> bool {
     !site.has_primary
 }
@@ -150,6 +160,7 @@ pub fn keeps_connections(site: &SharedSite) -> bool {
 /// With the peers A, B and C, the rows are B (odd), A (all), B (even) and C (all). So a visitor with an odd address tries
 /// B, A, C, and any other tries A, B, C.
 pub fn attempts(peers: &[Value]) -> Value {
+    // The pattern `.` matches every digit, and so all visitors.
     let mut order = Vec::from_iter(peers.iter().map(|peer| (peer, ".")));
     if let Some(second) = peers.get(1) {
         order[1] = (second, EVEN);

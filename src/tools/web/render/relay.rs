@@ -18,24 +18,31 @@ use crate::tools::web::facts::challenges::CHALLENGES;
 use crate::tools::web::facts::learned::{Learned, Renewals, is_plain};
 use crate::tools::web::facts::survey::WebSurvey;
 
+/// The folder with picored's files for the relay.
 pub const FOLDER: &str = "/etc/picored-acme";
+/// The content of the token with which picored tests the relay.
 pub const TOKEN_CONTENT: &str = "relayed by picored\n";
-/// The most peers that the relay asks. Each takes one of nginx's ten internal redirects, and the relay needs three more.
+/// The most peers that the relay asks. nginx allows a request ten internal redirects. Each peer takes one, and the
+/// relay itself needs three.
 pub const PEERS_MAX: usize = 7;
 /// The timeout for connecting to a peer, and so the delay that a dead peer causes. It leaves time to repeat one lost SYN.
 pub const TIMEOUT_SECS: usize = 2;
-/// The time that a peer has to answer once it has taken the connection. A small server is busy while it makes its keys.
+/// The time that a peer has to answer once it has taken the connection. A small server may answer slowly while its ACME
+/// client generates keys.
 const ANSWER_SECS: usize = 5;
 
 /// The input from which the adapters render one server's relay.
 pub struct RelayInput {
+    /// The values for the templates, as one JSON object.
     values: Value,
     /// The folders in which picored puts its own test token.
     own_folders: Vec<String>,
+    /// The addresses of the peers that the relay asks, in order.
     pub peers: Vec<IpAddr>,
-    /// Set if the hand-over's file includes the relay, so that picored's line brings both. In Apache and Caddy, the relay
-    /// hides the operator's own rules for challenges. A site with such rules therefore gets it only if some server needs
-    /// it.
+    /// Set if the hand-over's file includes the relay, so that picored's line brings both.
+    ///
+    /// That is the normal case. But in Apache and Caddy, the relay would hide the operator's own rules for challenges.
+    /// So if the web server has such rules, the relay is included only if some server needs it.
     pub is_in_line: bool,
 }
 
@@ -43,6 +50,8 @@ impl RelayInput {
     /// `own` has the certificates that this server renews, `sites` what was found in its web server, and `learned` what
     /// deploy has found on the other servers.
     pub fn new(own: &Renewals, sites: Option<&WebSurvey>, learned: &Learned) -> Self {
+        // `has_rules`: the web server has rules of its own for challenges. `is_unread`: its container has not started
+        // yet, so its folders for tokens are unknown.
         let has_rules = sites.is_some_and(|sites| sites.challenges.has_rules);
         let is_unread = sites.is_some_and(|sites| sites.challenges.is_unread);
         let addrs = distinct(&own.peers);
@@ -52,15 +61,20 @@ impl RelayInput {
         let names = own.names.iter().chain(&learned.names).filter(|name| is_plain_name(name));
 
         let values = json!({
+            // A part of the names of the relay's locations in nginx.
             "label": "picored",
             "peers": Value::from_iter(peers),
             "hosts": hosts.join(" "),
-            // For `certbot --nginx`, the relay has a location that hides the site's own.
+            // For `certbot --nginx`, the relay needs a location for challenges. That would hide the site's own rules,
+            // so it is left out if there are any. `only_if` makes a value with which a template keeps or drops some
+            // lines.
             "certbot": only_if(learned.has_certbot && !has_rules),
             "known_folders": only_if(!is_unread),
             "unknown_folders": only_if(is_unread),
             "folders": rows("folder", folders(own, sites, learned)),
             "names": rows("name", BTreeSet::from_iter(names)),
+            // A made-up host name of 253 characters, the most that DNS allows. Caddy tries the block with the longest
+            // name first, so this name puts the relay's block before the operator's.
             "longest_name": "picored.".repeat(30) + "relay.invalid",
             "timeout": TIMEOUT_SECS,
             "answer_timeout": ANSWER_SECS,
@@ -97,17 +111,20 @@ fn distinct(peers: &[IpAddr]) -> Vec<IpAddr> {
     distinct
 }
 
-/// The folders in which the relay looks for tokens.
+/// The folders in which the relay looks for tokens: those that deploy has found on any server, picored's own, those of
+/// this server's ACME clients, and those that its web server serves tokens from.
 fn folders(own: &Renewals, sites: Option<&WebSurvey>, learned: &Learned) -> BTreeSet<String> {
     let mut folders = learned.folders.clone();
     folders.extend(own_folders(sites));
     folders.extend(own.renewals.iter().map(|renewal| renewal.source.clone()));
     folders.extend(sites.iter().flat_map(|sites| sites.challenges.folders.clone()));
 
+    // This drops `/`, unsafe paths, and the sources of renewals that are no folder, such as `port-80`.
     folders.retain(|folder| folder.len() > 1 && folder.starts_with('/') && is_plain(folder));
     folders
 }
 
+/// The folders in which picored puts its test token. A container gets a second one, inside the hand-over's folder.
 fn own_folders(sites: Option<&WebSurvey>) -> Vec<String> {
     let mut folders = vec![format!("{FOLDER}/webroot{CHALLENGES}")];
     if sites.is_some_and(|sites| sites.plan.container.is_some()) {
@@ -116,11 +133,13 @@ fn own_folders(sites: Option<&WebSurvey>) -> Vec<String> {
     folders
 }
 
+/// Whether the host name is safe to write into a web server's configuration. A wildcard is not.
 pub fn is_plain_name(name: &str) -> bool {
     name.starts_with(char::is_alphanumeric)
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-'))
 }
 
+/// The address as the host of a URL, with brackets if it is IPv6.
 pub fn in_url(addr: IpAddr) -> String {
     if addr.is_ipv6() { format!("[{addr}]") } else { addr.to_string() }
 }

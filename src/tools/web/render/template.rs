@@ -1,4 +1,5 @@
-//! Fills in the files in an adapter's `templates/`.
+//! Fills in the templates from which picored's files for the web servers are made. Each kind of web server has its own
+//! in `servers/NAME/templates/`. The values are one JSON object, and a *row* is an object in one of its lists.
 //!
 //! | In a template | Stands for |
 //! | --- | --- |
@@ -9,9 +10,10 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
+/// The first lines of each rendered file.
 const HEADING: &str = "# picored's deploy overwrites this file.\n\n";
 
-/// An adapter's templates, by their names.
+/// The templates of one kind of web server, each as its name and its text.
 #[derive(Clone, Copy)]
 pub struct Templates(pub &'static [(&'static str, &'static str)]);
 
@@ -29,10 +31,12 @@ impl Templates {
         [HEADING, &self.render(name, values)].concat()
     }
 
+    /// Renders a template without the heading, as a part of a file.
     pub fn render(self, name: &str, values: &Value) -> String {
         self.fill(self.named(name), &[values])
     }
 
+    /// The text of a template.
     fn named(self, name: &str) -> &'static str {
         let found = self.0.iter().find(|(known, _)| *known == name);
         found.unwrap_or_else(|| panic!("there is no template {name}")).1
@@ -45,12 +49,14 @@ impl Templates {
 
         while let Some(line) = lines.next() {
             match line.split_whitespace().collect::<Vec<_>>()[..] {
+                // The loop's body is filled in once for each row, with that row as the first scope.
                 ["#", "for", list] => {
                     let body: String = lines.by_ref().take_while(|line| !is_end(line)).collect();
                     for row in value(list, scopes).as_array().expect("a loop is over a list") {
                         filled += &self.fill(&body, &[&[row], scopes].concat());
                     }
                 }
+                // The inserted template gets the indentation of this line.
                 ["#", "insert", name] => {
                     let indentation = &line[..line.len() - line.trim_start().len()];
                     filled += &indented(&self.fill(self.named(name), scopes), indentation);
@@ -66,6 +72,7 @@ fn is_end(line: &str) -> bool {
     line.split_whitespace().eq(["#", "end"])
 }
 
+/// Replaces each `<<name>>` in one line. A string is inserted as it is, and any other value as JSON.
 fn fill_line(mut line: &str, scopes: &[&Value]) -> String {
     let mut filled = String::new();
     while let Some((before, rest)) = line.split_once("<<")
@@ -81,6 +88,7 @@ fn fill_line(mut line: &str, scopes: &[&Value]) -> String {
     filled + line
 }
 
+/// The value of `name` in the first of the `scopes` that has it.
 fn value<'a>(name: &str, scopes: &[&'a Value]) -> &'a Value {
     let found = scopes.iter().find_map(|scope| scope.get(name));
     found.unwrap_or_else(|| panic!("a template lacks the value {name}"))
@@ -92,7 +100,7 @@ pub fn indented(text: &str, indentation: &str) -> String {
     lines.flat_map(|line| [if line.trim().is_empty() { "" } else { indentation }, line]).collect()
 }
 
-/// A list whose rows have one value each.
+/// A list with a row for each item. Each row has the item as its only value, under the key `name`.
 pub fn rows(name: &str, items: impl IntoIterator<Item: Serialize>) -> Value {
     items.into_iter().map(|item| json!({ name: item })).collect()
 }

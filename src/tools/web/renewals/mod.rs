@@ -19,6 +19,7 @@ use crate::tools::web::report::warning;
 use crate::tools::web::servers::WebServers;
 pub use survey::survey;
 
+/// The internal command that runs [`list`].
 pub const RENEWALS: &str = "__renewals";
 
 /// Finds the names whose certificates this server renews over HTTP. Only root can read the files of some ACME clients.
@@ -30,14 +31,15 @@ pub fn find() -> Vec<Renewal> {
         .collect()
 }
 
-/// Reads one line that `acme-clients.sh` has printed.
+/// Reads a line `CLIENT NAME SOURCE` that `acme-clients.sh` has printed. SOURCE says where the client puts its tokens.
 fn parse_renewal(line: &str) -> Option<Renewal> {
     let (client, rest) = line.split_once(' ')?;
     let (name, source) = rest.split_once(' ')?;
     Some(Renewal::new(client, name, source))
 }
 
-/// The servers that are known to make a renewal fail, for the daemon. A server that does not answer is left out.
+/// The names of the servers that are known to make one of this server's renewals fail, for the daemon. A server that
+/// does not answer is left out. `path` is the configuration file.
 pub fn failing_servers(path: &Path) -> Vec<String> {
     let renewals = find();
     if renewals.is_empty() {
@@ -46,13 +48,16 @@ pub fn failing_servers(path: &Path) -> Vec<String> {
     let Ok((config, _)) = files::load_parts(path) else { return Vec::new() };
     let Some(survey) = survey(&config, &renewals) else { return Vec::new() };
 
+    // `survey.names` has the host names that this server shares with others. Only their renewals depend on other
+    // servers.
     if !renewals.iter().any(|renewal| survey.names.contains(&renewal.name)) {
         return Vec::new();
     }
     survey.faults.into_iter().filter(|fault| fault.is_certain).map(|fault| fault.server).collect()
 }
 
-/// `picored __renewals FILE`. It prints `null` if this server shares no name.
+/// The output of `picored __renewals FILE`: this server's renewals and the result of the relay's test, as JSON. It is
+/// `null` if this server shares no host name with another.
 pub fn list(path: &Path) -> Result<String, String> {
     let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
     Ok(json::text(&survey(&config, &find())) + "\n")

@@ -31,8 +31,9 @@ const TEST_TIME_MAX: Duration = Duration::from_secs(60);
 pub struct RenewalFault {
     /// The server on which to fix the fault.
     pub server: String,
+    /// The fault in words, for the operator.
     pub text: String,
-    /// Set if the likely cause is that this server's web server does not include the relay.
+    /// Set if the likely cause is that the web server on `server` does not include the relay.
     pub lacks_include: bool,
     /// Set unless the only evidence is a missing answer.
     #[serde(skip)]
@@ -52,6 +53,8 @@ impl RenewalFault {
 }
 
 /// Tests this server's files, then its own answer, and then each other server. It stops at a fault of this server.
+///
+/// `shared` has the host names to test, and `renewals` the certificates that this server renews.
 pub fn faults(
     config: &Config,
     own: &Server,
@@ -107,13 +110,15 @@ fn fault_in_files(own: &Server, shared: &[SharedName<'_>], renewals: &[Renewal])
     None
 }
 
-/// Asks a server for this server's token, as the CA would.
+/// Requests the token of `own` from the server `asked`, as the CA would, for each host name and each address. Returns
+/// the first fault.
 fn first_fault(
     own: &Server,
     asked: &Server,
     shared: &[SharedName<'_>],
     deadline: Instant,
 ) -> Option<RenewalFault> {
+    // The token's file name is made from the name of its server.
     let path = format!("/.well-known/acme-challenge/{}", answer_of(&own.name));
 
     for SharedName { name, app } in shared {
@@ -125,6 +130,7 @@ fn first_fault(
             let mut request = HttpTarget::new((addr, 80).into(), name, &path);
             request.body = Body::Equals(TOKEN_CONTENT.into());
             request.status = vec![200];
+            // Behind NAT, this flag sends a request for this server's own public address to localhost.
             request.is_published = asked.name == own.name;
             let outcome = fetch(request.clone());
             if !outcome.passed() && !has_answer_in_header(&request, &outcome, own) {
@@ -140,8 +146,8 @@ fn first_fault(
     None
 }
 
-/// Whether a request that has failed its check still has this server's answer. A web server that cannot send the token's
-/// text answers with a header.
+/// Whether a request whose `outcome` was a wrong status or body has reached this server anyway. Traefik cannot send the
+/// token's text, and names its server in a header instead. The request is repeated to read that header.
 fn has_answer_in_header(request: &HttpTarget, outcome: &Outcome, own: &Server) -> bool {
     matches!(outcome, Outcome::Mismatch(..) | Outcome::Wrong(_))
         && Page::fetch(request, REQUEST_TIMEOUT).is_ok_and(|page| is_from(&page, &own.name))
@@ -163,10 +169,12 @@ fn fetch(mut request: HttpTarget) -> Outcome {
     if over_https.passed() { over_https } else { outcome }
 }
 
+/// Whether the request is answered with a redirect.
 fn is_redirected(request: &HttpTarget) -> bool {
     send(HttpTarget { status: vec![301, 302, 307, 308], body: Body::Any, ..request.clone() }).passed()
 }
 
+/// Makes the request as a health check does. It passes if the status and the body are those that the request expects.
 fn send(request: HttpTarget) -> Outcome {
     blocking::attempt(&Target::Http(request.into()), REQUEST_TIMEOUT)
 }

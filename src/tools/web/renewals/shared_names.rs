@@ -12,7 +12,9 @@ use crate::tools::web::render::relay::FOLDER;
 
 /// A name that this server shares with others.
 pub struct SharedName<'a> {
+    /// The host name.
     pub name: String,
+    /// The app that is served under it.
     pub app: &'a str,
 }
 
@@ -20,7 +22,9 @@ pub struct SharedName<'a> {
 pub fn shared_names<'a>(config: &Config, own: &'a Server, renewals: &[Renewal]) -> Vec<SharedName<'a>> {
     let mut shared = Vec::new();
     for (app, _) in &own.apps {
-        // A server that is now alone still counts if it has a relay, because the retired servers must be removed from that.
+        // An app with only one server shares no name, and is skipped. But if this server still has a relay from the
+        // time when there were more, its names count. The relay is then rendered again, and so stops asking the servers
+        // that were removed.
         let serving = config.servers.iter().filter(|server| !server.addresses(app).is_empty());
         if serving.count() < 2 && !Path::new(FOLDER).exists() {
             continue;
@@ -44,7 +48,8 @@ pub fn relay_address(own: &Server, other: &Server, shared: &[SharedName<'_>]) ->
     shared.iter().flat_map(|shared| reachable(own, other, shared.app)).min_by_key(IpAddr::is_ipv6)
 }
 
-/// The other server's addresses in the families that this server has. If there are none, all its addresses.
+/// The other server's addresses for the app that this server can reach, because it has an address of the same family
+/// (IPv4 or IPv6). If they have no family in common, all the other server's addresses.
 pub fn reachable(own: &Server, other: &Server, app: &str) -> Vec<IpAddr> {
     let has_family = |addr: &IpAddr| own.addresses(app).iter().any(|own| own.is_ipv4() == addr.is_ipv4());
     let mut addresses = other.addresses(app).to_vec();

@@ -23,12 +23,15 @@ use crate::tools::web::servers::{LineAdvice, WebServers};
 pub struct RenewalSurvey<'a> {
     /// Whether this server needs the other servers to relay its challenges.
     pub is_needed: bool,
+    /// The certificates that this server renews.
     renewals: &'a [Renewal],
     /// All names that this server shares with others.
     pub names: BTreeSet<String>,
+    /// The addresses at which the relay asks the other servers.
     peers: Vec<IpAddr>,
     /// The name of the file with which this server tests the relay.
     token: String,
+    /// What the test of the relay has found. It is empty if the relay works or is not needed.
     pub faults: Vec<RenewalFault>,
     /// For each web server, the advice on how to include the relay.
     pub includes: Vec<String>,
@@ -46,6 +49,7 @@ pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<RenewalSur
     }
 
     keep_names_that_need_relay(&mut shared, renewals);
+    // The operator can turn the relay off with the setting `safety.without`.
     let is_needed = !shared.is_empty() && !config.agent.safety.without.contains(&Waiver::Relay);
     let faults = if !is_needed {
         Vec::new()
@@ -70,6 +74,7 @@ fn keep_names_that_need_relay(shared: &mut Vec<SharedName<'_>>, renewals: &[Rene
     }
 }
 
+/// Words how one web server includes the relay: with picored's line, or with a line for the relay alone.
 fn include_advice(line: LineAdvice) -> String {
     format!("{} (for the relay alone: {})", line.advice, line.relay_alone)
 }

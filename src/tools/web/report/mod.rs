@@ -18,8 +18,10 @@ pub use wording::warning;
 /// What the test has found on one server.
 #[derive(Default, Serialize, Deserialize)]
 pub struct HandOverReport {
+    /// The server's name.
     pub node: String,
     pub sites: Vec<SiteResult>,
+    /// What the operator should change in that server's web server.
     pub advice: OperatorAdvice,
 }
 
@@ -30,16 +32,19 @@ pub struct HandOverReport {
 pub struct OperatorAdvice {
     /// For each web server, how to add picored's line, with all that must change in the same edit.
     pub lines: Vec<String>,
-    /// The changes that are due apart from that, such as a missing mount of a container.
+    /// The changes that are needed apart from adding the line, such as a missing mount of a container.
     pub preparations: Vec<String>,
 }
 
-/// The part of a [`Proof`] that the operator is told.
+/// The result of testing one site. It is the part of the full result, a [`Proof`], that the operator is told.
 #[derive(Default, Serialize, Deserialize)]
 pub struct SiteResult {
     pub app: String,
+    /// Whether the hand-over is off, broken, partly working or on.
     pub protection: Protection,
+    /// The text of each problem.
     pub faults: Vec<String>,
+    /// Set if the operator still has to add picored's line.
     lacks_line: bool,
     /// Set if the web server hands over only once picored has noticed a failure, as Apache does.
     needs_mark: bool,
@@ -48,19 +53,19 @@ pub struct SiteResult {
 }
 
 impl HandOverReport {
-    /// Tests all sites of the `plan` with real requests.
+    /// Tests all sites of this server, which the `plan` lists, with real requests. `node` is this server's name.
     pub fn test(node: String, plan: &HandOverPlan, advice: OperatorAdvice) -> Self {
         let mut tester = plan.tester();
         let sites = plan.sites.iter().map(|site| tester.test(site).into()).collect();
         Self { node, sites, advice }
     }
 
-    /// Whether the daemon's own test, as its status shows it in `apps`, has found the same.
+    /// Whether the daemon's own test has the same result for each site. `apps` is from the daemon's status.
     pub fn agrees_with(&self, apps: &[App]) -> bool {
         self.sites.iter().all(|site| site.disputed_as(apps).is_none())
     }
 
-    /// Adds a fault to each faultless site for which the daemon has found something else.
+    /// Adds a fault to each site that has none in this report, if the daemon's own test has another result for it.
     pub fn note_disputes(&mut self, apps: &[App]) {
         for site in self.sites.iter_mut().filter(|site| site.faults.is_empty()) {
             if let Some(found) = site.disputed_as(apps) {
@@ -79,7 +84,8 @@ impl HandOverReport {
 }
 
 impl SiteResult {
-    /// What the daemon reports about the site, if that differs from this result.
+    /// The daemon's result for the site, such as `broken`, if that differs from this one. It is "nothing" if the daemon
+    /// has no result.
     fn disputed_as<'a>(&self, apps: &'a [App]) -> Option<&'a str> {
         match apps.iter().find(|app| app.name == self.app) {
             Some(app) if app.hand_over == self.protection => None,

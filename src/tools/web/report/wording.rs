@@ -11,8 +11,10 @@ use crate::tools::web::facts::plan::HandOverPlan;
 use crate::tools::web::servers::WebServers;
 
 const FAULTS_SHOWN_MAX: usize = 6;
+/// The text after "WARNING:" above a list of faults.
 const FAULTS_HEADING: &str =
     "not every visitor of a failed application would be handed over. See hand-over.md.";
+/// The text for [`Conclusion::WorksOnceNoticed`].
 pub const APACHE_CAVEAT: &str =
     "The hand-over works once picored has noticed a failure. Until then, Apache's visitors get errors.";
 
@@ -21,15 +23,19 @@ pub const APACHE_CAVEAT: &str =
 enum Conclusion {
     /// No web server has picored's line.
     Unused,
+    /// The hand-over works wherever it is in use.
     Works,
     /// A web server hands over only once picored has noticed the failure.
     WorksOnceNoticed,
+    /// The test has found these faults.
     Faulty(Vec<String>),
 }
 
 impl HandOverReport {
-    /// The lines that `install` prints. `awaits_peer` says that another server has yet to be set up. The test must then
-    /// fail, so only the flaws of this server's own configuration are named.
+    /// The lines that `install` prints.
+    ///
+    /// `awaits_peer` says that another server has yet to be set up. The test cannot pass then, so its faults are not
+    /// printed. Only the flaws of this server's own configuration are.
     pub fn for_install(&self, plan: &HandOverPlan, awaits_peer: bool) -> Vec<String> {
         let reports = core::slice::from_ref(self);
         let mut text = Vec::new();
@@ -40,6 +46,7 @@ impl HandOverReport {
             Conclusion::WorksOnceNoticed => text.push(APACHE_CAVEAT.into()),
             Conclusion::Faulty(faults) if !awaits_peer => text.extend(warning(FAULTS_HEADING, &faults)),
             Conclusion::Faulty(_) | Conclusion::Unused => {
+                // `is_waived` means that the operator has chosen to do without the hand-over.
                 if awaits_peer && !plan.is_waived {
                     text.extend(warning(FAULTS_HEADING, &own_flaws(plan)));
                 }
@@ -47,6 +54,7 @@ impl HandOverReport {
         }
         text.extend(notices_about_writes(reports));
 
+        // Preparations are the changes that the web server needs apart from picored's line, such as a mount.
         if !self.advice.preparations.is_empty() {
             text.push(format!("\n{}", self.advice.preparations.join("\n")));
         }
@@ -56,7 +64,7 @@ impl HandOverReport {
         text
     }
 
-    /// Asks the operator to add picored's line on this server, and shows the edits.
+    /// For `install`: asks the operator to add picored's line on this server, and shows the edits.
     fn request_for_line(&self, plan: &HandOverPlan) -> Vec<String> {
         let mut text = Vec::new();
         text.push(
@@ -96,7 +104,7 @@ impl HandOverReport {
         text
     }
 
-    /// Asks the operator to add picored's line on all servers that lack it.
+    /// For deploy: asks the operator to add picored's line on all servers that lack it.
     fn request_for_lines(reports: &[Self]) -> Vec<String> {
         let mut text = Vec::new();
         let lacking = Vec::from_iter(reports.iter().filter(|report| report.asks_for_line()));
@@ -139,7 +147,7 @@ fn conclude(reports: &[HandOverReport], word: fn(&str, &str) -> String) -> Concl
     }
 }
 
-/// A warning that lists the first of the `faults`. It is `None` if there are none.
+/// A warning that lists the `faults`, but at most [`FAULTS_SHOWN_MAX`]. It is `None` if there are none.
 pub fn warning(heading: &str, faults: &[String]) -> Option<String> {
     if faults.is_empty() {
         return None;
@@ -148,16 +156,18 @@ pub fn warning(heading: &str, faults: &[String]) -> Option<String> {
     Some(format!("\nWARNING: {heading}\n  {}", shown.join("\n  ")))
 }
 
+/// The notices on whether the standbys refuse writes, each once.
 fn notices_about_writes(reports: &[HandOverReport]) -> Vec<String> {
     let sites = reports.iter().flat_map(|report| &report.sites);
     without_repeats(sites.filter_map(|site| site.about_writes.clone()))
 }
 
-/// The faults that this server's own configuration shows, without another server.
+/// The flaws of this server's own web server, as texts. Finding them needs no other server.
 fn own_flaws(plan: &HandOverPlan) -> Vec<String> {
     let web_servers = WebServers::find(plan.addr());
     let mut faults = Vec::new();
     for name in plan.sites.iter().flat_map(|site| &site.names) {
+        // `false` says that no request has shown picored's line to be in effect for the name.
         let flaws = web_servers.flaws(plan, name, false);
         faults.extend(flaws.iter().map(|flaw| format!("{name}: {}", flaw.text())));
     }

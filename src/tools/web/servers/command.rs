@@ -8,6 +8,9 @@
 //!
 //! Only the deploy of older versions uses `add-pools` and the output of `users`. The current scripts run `users` just to
 //! find out whether the program has this command.
+//!
+//! The *plan* is the file in which the last set-up has listed this server's sites, and noted whether the web server is
+//! in a container.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -18,12 +21,15 @@ use crate::tools::host::sandbox;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::plan::HandOverPlan;
 
+/// The command's name.
 pub const WEB_SERVER: &str = "__web-server";
 
+/// The name of the systemd drop-in that `widen-sandbox` writes.
 const DROP_IN: &str = "containers.conf";
 const DROP_IN_TEXT: &str = "# picored has written this. It reads the web server's configuration in a container, and may \
                             write to a folder of that.\n[Service]\nProtectHome=no\nCapabilityBoundingSet=CAP_SYS_PTRACE\n";
 
+/// Runs the step that the arguments name, and returns its output.
 pub fn run(args: impl Iterator<Item = OsString>) -> Result<String, String> {
     let words = Vec::from_iter(args.map(|word| word.to_string_lossy().into_owned()));
     let plan = HandOverPlan::read_in(FOLDER).unwrap_or_default();
@@ -38,6 +44,7 @@ pub fn run(args: impl Iterator<Item = OsString>) -> Result<String, String> {
         ["widen-sandbox"] if plan.as_ref().is_some_and(|plan| plan.container.is_some()) => {
             sandbox::widen(DROP_IN, DROP_IN_TEXT)?;
         }
+        // A web server on the host needs no further rights.
         ["widen-sandbox"] => {}
         _ => return Err(format!("{WEB_SERVER} has no such step")),
     }
@@ -49,13 +56,14 @@ pub fn follow_marks(plan: &HandOverPlan, folder: &str) -> Result<(), String> {
     ADAPTERS.iter().try_for_each(|adapter| adapter.follow_marks(plan, folder))
 }
 
-/// Writes the [`pools_file`](crate::tools::web::facts::survey::WebSurvey::pools_file).
+/// Writes the `file` that makes nginx keep its connections to the other servers open.
 pub fn add_pools(file: &Path) -> Result<(), String> {
     find().each().try_for_each(|server| server.add_pools(file))
 }
 
-/// Tests and reloads a web server. Returns a note if the operator has to restart it instead. One that has stopped
-/// meanwhile reads the files when it starts.
+/// Tests and reloads the web server with this name. Returns a note if the operator has to restart it instead.
+///
+/// A web server that is not running is left alone, because it reads the new files when it starts.
 pub fn reload(name: &str) -> Result<Option<String>, String> {
     let web_servers = find();
     let running = web_servers.named(name).filter(|server| server.instance().process.is_some());
@@ -67,7 +75,7 @@ pub fn reload(name: &str) -> Result<Option<String>, String> {
     })
 }
 
-/// The web servers of the plan that is in effect.
+/// Finds the web servers, by the address of the first site in the installed plan.
 fn find() -> WebServers {
     let plan = HandOverPlan::read_in(FOLDER).unwrap_or_default();
     WebServers::find(plan.as_ref().and_then(HandOverPlan::addr))

@@ -5,8 +5,9 @@
 //! asks each and joins their answers; the trait `WebServer` documents the single questions.
 //!
 //! A *flaw* is a setting that would harm the hand-over. A *gap* is the flaw that picored could not read the whole
-//! configuration. A *caveat* is a warning that the operator must accept before a web server without picored's line
-//! (Traefik) hands over.
+//! configuration. Traefik needs no line of picored's, so the operator must agree to its hand-over instead, after
+//! reading a warning, the *caveat*. The *plan* lists this server's sites, and a *survey* has all facts that picored's
+//! files are made from.
 
 mod adapter;
 mod apache;
@@ -41,21 +42,27 @@ pub use adapter::{LineAdvice, LineRemoval, SiteEdit};
 use traces::LINE;
 pub use traces::Traces;
 
+/// The adapters of all kinds of web server that picored supports.
 pub const ADAPTERS: [&dyn Adapter; 4] = [&nginx::Nginx, &apache::Apache, &caddy::Caddy, &traefik::Traefik];
 
 /// The web server in a container that gets the sites' connections, or else all that are installed on the host.
 pub struct WebServers {
+    /// What takes the sites' connections: nobody, a process that this user cannot see, or a known process.
     front: Front,
     /// Set if something listens at port 443. A web server without a certificate may listen only for plain HTTP.
     is_secure: bool,
+    /// The web servers whose configurations were read.
     all: Vec<Box<dyn WebServer>>,
 }
 
 /// The parts of one web server's configuration that still refer to picored.
 pub struct Leftover {
+    /// The name of the web server's process.
     pub web_server: String,
+    /// The files that refer to picored.
     pub traces: Traces,
-    /// Set if the web server includes no file, so that picored has written its rules into the web server's own folder.
+    /// Set if the web server has no line that includes picored's file. picored has then put a whole file into the web
+    /// server's own folder, as it does for Traefik.
     pub is_whole_file: bool,
     pub is_in_container: bool,
 }
@@ -73,6 +80,8 @@ impl WebServers {
         let mut instances = Vec::from_iter(
             ADAPTERS.iter().filter_map(|adapter| Some((adapter, instance_of(*adapter, listener)?))),
         );
+        // A web server in a container is found only if it takes the sites' connections. Those on the host are then
+        // unused.
         if instances.iter().any(|(_, instance)| instance.place.is_container()) {
             instances.retain(|(_, instance)| instance.place.is_container());
         }
@@ -91,8 +100,10 @@ impl WebServers {
         self.each().find(|server| server.instance().name == name)
     }
 
-    /// Whether the site's web server may be a container that has yet to start. Nothing listens then. Besides, either no web
-    /// server is installed on the host, or picored's folder exists but is empty, as when Docker has created it for a mount.
+    /// Whether the site's web server may be a container that has yet to start.
+    ///
+    /// For that, nothing may listen at port 443 or 80, and one of two hints must apply. Either no web server is
+    /// installed on the host, or picored's folder is empty, as it is when Docker has created it for a mount.
     pub fn is_absent(&self) -> bool {
         let has_empty_folder = Path::new(FOLDER).read_dir().is_ok_and(|mut files| files.next().is_none());
         self.is_silent() && (self.all.is_empty() || has_empty_folder)
@@ -103,13 +114,15 @@ impl WebServers {
         matches!(self.front, Front::Nobody)
     }
 
+    /// The facts about the web server's container, or `None` if it runs on the host.
     pub fn container(&self) -> Option<Container> {
         let instance = self.each().map(WebServer::instance).find(|instance| instance.place.is_container())?;
         let port = if self.is_secure { instance.port.unwrap_or(443) } else { 443 };
         Some(Container { port, challenges: self.challenges() })
     }
 
-    /// The name of a program that gets the sites' connections, and that has no adapter.
+    /// The name of the program that takes the sites' connections, if it has no adapter. That is ignored if a known web
+    /// server includes picored's files anyway, as one behind that program may do.
     pub fn unknown_proxy(&self) -> Option<&str> {
         let Front::Found(listener) = &self.front else { return None };
         let is_known = self.each().any(|server| server.instance().front().is_some());
@@ -121,6 +134,7 @@ impl WebServers {
 
     /// Whether the hand-over is impossible with this server's proxy or web server.
     pub fn lacks_hand_over(&self) -> bool {
+        // A web server hands over either by picored's line, or after the operator has accepted its caveat.
         let is_unsupported = |server: &dyn WebServer| server.line().is_none() && server.caveat().is_none();
         self.unknown_proxy().is_some() || self.each().any(is_unsupported)
     }
@@ -142,11 +156,13 @@ impl WebServers {
         running.map(|instance| instance.name.clone()).collect()
     }
 
+    /// For each web server that can have picored's line, the general advice on how to add it.
     pub fn lines(&self) -> Vec<LineAdvice> {
         self.each().filter_map(WebServer::line).collect()
     }
 
-    /// The texts for [`WebSurvey::lines`]. If it is known which web server serves the site, the others are left out as unused.
+    /// For each web server, the advice on adding picored's line, with the changes that go with it. If it is known which
+    /// web server serves the site, the others are left out as unused.
     pub fn line_advice(&self, survey: &WebSurvey) -> Vec<String> {
         let mut servers = Vec::from_iter(self.each());
         if servers.iter().any(|server| server.instance().front().is_some()) {
@@ -155,28 +171,33 @@ impl WebServers {
         servers.into_iter().filter_map(|server| line_advice(server, survey)).collect()
     }
 
+    /// The operator's settings that picored's files must repeat or take into account.
     pub fn copied(&self) -> Copied {
         let mut copied = Copied::default();
         self.each().for_each(|server| server.copy_settings(&mut copied));
         copied
     }
 
+    /// How the operator's own configuration answers a CA's challenges.
     pub fn challenges(&self) -> Challenges {
         let mut challenges = Challenges::default();
         self.each().for_each(|server| server.add_challenges(&mut challenges));
         challenges
     }
 
+    /// The certificates that are renewed in or by the web servers.
     pub fn renewals(&self) -> Vec<Renewal> {
         self.each().flat_map(WebServer::renewals).collect()
     }
 
-    /// The lines for [`WebSurvey::preparations`].
+    /// The advice on what the operator must change, apart from adding picored's line.
     pub fn preparations(&self, survey: &WebSurvey) -> Vec<String> {
         let mut lines = Vec::new();
         for server in self.each() {
             lines.extend(server.preparations(survey));
 
+            // Until the web server has the line, its changes are a part of the advice on adding that. They are not
+            // needed at all if the operator has chosen to do without the hand-over (`is_waived`).
             let is_due = server.includes(LINE) && !survey.plan.is_waived;
             let changes = if is_due { server.changes(survey).text() } else { Vec::new() };
             if !changes.is_empty() {
@@ -189,7 +210,7 @@ impl WebServers {
         lines
     }
 
-    /// The texts for [`WebSurvey::warnings`].
+    /// The reasons why certificate renewals would fail once DNS has several servers, each with its remedy.
     pub fn warnings(&self, survey: &WebSurvey) -> Vec<String> {
         let mut warnings = Vec::new();
         if let Some(program) = self.unknown_proxy()
@@ -201,6 +222,7 @@ impl WebServers {
             warnings.extend(server.warnings(survey));
 
             let WebInstance { name, place, .. } = server.instance();
+            // `/etc/picored-` is the beginning of both the hand-over's folder and the relay's.
             let lacks_line = server.line().is_some() && !server.includes("/etc/picored-");
             if place.is_container() && lacks_line && !server.renewals().is_empty() {
                 warnings.push(format!(
@@ -211,27 +233,34 @@ impl WebServers {
         warnings
     }
 
+    /// The reason why a web server does not follow the marks now, if there is one.
     pub fn fault(&self, plan: &HandOverPlan) -> Option<String> {
         self.each().find_map(|server| server.fault(plan))
     }
 
+    /// The warning that the operator must accept before the hand-over is used, if a web server has one.
     pub fn caveat(&self) -> Option<&'static str> {
         self.each().find_map(WebServer::caveat)
     }
 
+    /// The path of a new file that would make nginx keep its connections to the other servers open, if it needs one.
     pub fn pools_file(&self) -> Option<PathBuf> {
         self.each().find_map(WebServer::pools_file)
     }
 
+    /// The operator's files with picored's line added for the plan's sites, as far as picored can make that edit
+    /// itself.
     pub fn edits(&self, plan: &HandOverPlan) -> Vec<SiteEdit> {
         let names = Vec::from_iter(plan.sites.iter().flat_map(SharedSite::all_names).map(String::as_str));
         self.each().flat_map(|server| server.edits(&names)).collect()
     }
 
+    /// The changes that take picored's line out again, if picored can make them itself.
     pub fn line_removal(&self) -> Option<LineRemoval> {
         self.each().find_map(WebServer::line_removal)
     }
 
+    /// For each web server, what still refers to picored.
     pub fn leftovers(&self) -> Vec<Leftover> {
         let leftover = |server: &dyn WebServer| Leftover {
             web_server: server.instance().name.clone(),
@@ -263,18 +292,22 @@ impl WebServers {
         paths.map(|path| path.trim_end_matches(['*', '/']).into()).collect()
     }
 
+    /// The directive with which a web server caches the application's pages for this host name.
     pub fn page_cache(&self, name: &str) -> Option<&'static str> {
         self.each().find_map(|server| server.page_cache(name))
     }
 
+    /// Whether a web server hands over only once picored has noticed a failure and set a mark.
     pub fn needs_mark(&self) -> bool {
         self.each().any(WebServer::needs_mark)
     }
 
+    /// Whether a CA's challenge reaches the relay only after a redirect to HTTPS.
     pub fn relays_behind_redirect(&self) -> bool {
         self.each().any(WebServer::relays_behind_redirect)
     }
 
+    /// How long it can take until the web servers follow a new mark for this host name.
     pub fn mark_delay(&self, plan: &HandOverPlan, name: &str) -> Duration {
         let site = ServedName { plan, name, has_line: true };
         self.each().map(|server| server.mark_delay(&site)).max().unwrap_or_default()
@@ -288,6 +321,7 @@ impl WebServers {
         let site = ServedName { plan, name, has_line };
         let (mut found, mut is_line_read) = (Vec::new(), false);
         for server in self.each() {
+            // `own` is `None` if this web server does not have picored's line for the name.
             let own = server.flaws(&site);
             is_line_read |= own.is_some();
             // Missing permissions always count, because the line may be in the unread part. Any other gap counts only in a
@@ -299,11 +333,14 @@ impl WebServers {
             }
             found.extend(own.unwrap_or_default());
         }
+        // The line works, but is in no file that was read. If this user cannot see the front's process, missing
+        // permissions explain that. Otherwise the web server runs with an unknown configuration.
         if has_line && !is_line_read && !found.contains(&Flaw::Unreadable) {
             let is_hidden = matches!(self.front, Front::Hidden);
             found.push(if is_hidden { Flaw::Unreadable } else { Flaw::Unknown });
         }
 
+        // Drop the duplicates, and keep the order.
         let mut flaws = Vec::new();
         for flaw in found {
             if !flaws.contains(&flaw) {
@@ -314,11 +351,14 @@ impl WebServers {
     }
 }
 
-/// The advice on adding picored's line to one web server. Once that has the line anywhere, its other changes are listed as
-/// preparations instead, because they are due even if all tests pass.
+/// The advice on adding picored's line to one web server, with the other changes that its files need.
+///
+/// Once the web server has the line for any site, those changes are left out here. [`WebServers::preparations`] lists
+/// them instead, so that they are shown even if all tests pass.
 fn line_advice(server: &dyn WebServer, survey: &WebSurvey) -> Option<String> {
     let (line, changes) = (server.line()?, server.changes(survey));
     let mut text = Vec::new();
+    // A diff shows exactly where the line goes, so the general advice is needed only without one.
     if changes.diff.is_empty() {
         text.push(line.advice.to_owned());
     }
@@ -328,14 +368,15 @@ fn line_advice(server: &dyn WebServer, survey: &WebSurvey) -> Option<String> {
     if text.is_empty() { None } else { Some(text.join("\n")) }
 }
 
-/// Finds the program that takes the site's connections at this port. Behind NAT, no interface has the site's address, so
-/// the loopback address is tried.
+/// Finds the program that takes the site's connections at this port, by connecting to it. `addr` is the site's address.
 fn find_front(addr: Option<IpAddr>, port: u16) -> Front {
     let mut addrs = advertise::interface_addresses();
     addrs.retain(|own| !own.is_loopback());
     match addr {
         Some(addr) if addrs.contains(&addr) => addrs = vec![addr],
+        // Behind NAT, no interface has the site's address, so the loopback address is tried.
         Some(_) => addrs = vec![Ipv4Addr::LOCALHOST.into()],
+        // The site's address is unknown, so all addresses are tried.
         None => addrs.push(Ipv4Addr::LOCALHOST.into()),
     }
 
@@ -367,6 +408,7 @@ fn instance_of(adapter: &dyn Adapter, listener: Option<&FrontListener>) -> Optio
     Some(WebInstance { name, place: Place::Host, process, port: None })
 }
 
+/// The warning for a site that is served by a program without an adapter.
 fn about_unknown_proxy(program: &str) -> String {
     let remedy = match program {
         "kamal-proxy" => "Turn its automatic certificates off, and give it one that you get with DNS-01.",

@@ -10,13 +10,19 @@ use super::traces::Traces;
 use crate::tools::host::place::{Place, is_missing, is_pattern};
 use crate::tools::web::facts::flaw::Flaw;
 
+/// The most files that are read for one configuration.
 const FILES_MAX: usize = 20_000;
+/// The most bytes that are read for one configuration.
 const BYTES_MAX: usize = 32 << 20;
 
+/// The state of reading one web server's configuration.
 pub struct ConfigReading {
+    /// The host or the container in which the files are.
     pub place: Place,
-    /// The reason why a part of the configuration could not be read, if that is so.
+    /// The reason why a part of the configuration could not be read, if that is so. It is `Unreadable` if only
+    /// permissions were missing, and `Unknown` for any other reason.
     pub gap: Option<Flaw>,
+    /// The files that were read so far and that mention picored.
     pub traces: Traces,
     /// The number of files that were read so far.
     files: usize,
@@ -29,7 +35,8 @@ impl ConfigReading {
         Self { place: place.clone(), gap: None, traces: Traces::default(), files: 0, bytes: 0 }
     }
 
-    /// The files that match, with their texts. A path without wildcards must exist.
+    /// The files that match the pattern, with their texts. If a path without wildcards is missing, that is recorded in
+    /// [`Self::gap`].
     pub fn files(&mut self, pattern: &Path) -> Vec<(PathBuf, String)> {
         self.read(pattern, is_pattern(pattern.as_os_str()))
     }
@@ -44,8 +51,10 @@ impl ConfigReading {
         self.gap = Some(Flaw::Unknown);
     }
 
+    /// Reads the files that match. With `is_optional`, a path that is missing or is a folder is silently skipped.
     fn read(&mut self, pattern: &Path, is_optional: bool) -> Vec<(PathBuf, String)> {
-        // Only the web server knows the value of a variable, and the folder in which it was started.
+        // A path with a variable such as `{$DIR}` cannot be resolved, and nor can a relative one. Only the web server
+        // knows its variables, and the folder in which it was started.
         let has_variable = pattern.to_string_lossy().contains('{');
         if has_variable || pattern.is_relative() || self.is_exhausted() {
             self.give_up();
@@ -73,10 +82,12 @@ impl ConfigReading {
         files
     }
 
+    /// Whether [`FILES_MAX`] or [`BYTES_MAX`] is exceeded.
     fn is_exhausted(&self) -> bool {
         self.files > FILES_MAX || self.bytes > BYTES_MAX
     }
 
+    /// Records a failed read in [`Self::gap`].
     fn note(&mut self, error: &io::Error) {
         if error.kind() == ErrorKind::PermissionDenied {
             self.gap = self.gap.or(Some(Flaw::Unreadable));

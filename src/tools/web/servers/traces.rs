@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// The text by which picored's line is recognized. It lacks `/etc`, because the folder lies beside picored's configuration
-/// file, which may be elsewhere.
+/// The text by which picored's line is recognized. The folder is usually /etc/picored-web. But it lies beside picored's
+/// configuration file, which need not be in /etc.
 pub const LINE: &str = "/picored-web/";
 /// The start of each file that picored puts among the operator's files.
 pub const HEADING: &str = "# picored has written this file";
@@ -13,9 +13,10 @@ const VISITOR: &str = "{picored_visitor}";
 /// nginx's location that hands a request over.
 pub const NAMED_LOCATION: &str = "@picored";
 
+/// The files of one web server's configuration that refer to picored.
 #[derive(Clone, Default)]
 pub struct Traces {
-    /// The files through which the web server trusts the other servers.
+    /// The files that have picored's line.
     pub with_line: BTreeSet<PathBuf>,
     /// The files that use [`VISITOR`], which has a value only with the line.
     pub with_visitor: BTreeSet<PathBuf>,
@@ -26,13 +27,16 @@ pub struct Traces {
 }
 
 impl Traces {
-    /// Records how one file refers to picored. A file of picored's that the operator has added to counts as his.
+    /// Records how one file refers to picored.
     pub fn note(&mut self, path: &Path, text: &str) {
+        // picored writes only its heading and one line. If the file is longer, the operator has added to it, and it
+        // counts as his.
         if text.starts_with(HEADING) && text.lines().count() <= 2 {
             self.written.insert(path.into());
         } else if has_line(text) {
             self.with_line.insert(path.into());
         }
+        // The rest concerns only the operator's files.
         if is_picoreds(&path.to_string_lossy()) {
             return;
         }
@@ -60,7 +64,7 @@ impl Traces {
     }
 }
 
-/// Whether an included file is one that picored has written.
+/// Whether the path is that of a file in one of picored's own folders.
 pub fn is_picoreds(path: &str) -> bool {
     path.contains(LINE) || path.starts_with("/etc/picored")
 }
@@ -70,7 +74,7 @@ pub fn has_line(text: &str) -> bool {
     mentions(text, LINE) || mentions(text, "/picored-acme/")
 }
 
-/// Whether a line that is no comment has the word.
+/// Whether the word occurs in a line that is not a comment.
 fn mentions(text: &str, word: &str) -> bool {
     text.lines().any(|line| line.contains(word) && !is_comment(line))
 }

@@ -18,19 +18,23 @@ impl WebUpdate {
         let mut notes = Vec::new();
         let failure = replace_and_reload(self, &mut notes).err();
 
+        // After a failure, put the old files back. In any case, leave no backup behind.
         for path in &self.paths {
             if failure.is_some() {
-                // A new file has no old one. It stays, because a web server may include it already.
+                // A file that this update has created has no backup. It stays, because a web server may include it
+                // already.
                 let _ = fs::rename(backup_of(path), path);
             }
             let _ = fs::remove_file(backup_of(path));
         }
+        // The pools file is always new. It is the file that makes nginx keep its connections to the other servers open.
         if failure.is_some()
             && let Some(file) = &self.pools_file
         {
             let _ = fs::remove_file(file);
         }
 
+        // If the relay's files have changed, clean up both folders that may have a test token.
         if self.changes(relay::FOLDER) {
             for folder in [format!("{}/webroot", relay::FOLDER), format!("{FOLDER}/tokens")] {
                 remove_other_tokens(folder.as_ref(), &self.token);
@@ -40,7 +44,8 @@ impl WebUpdate {
     }
 }
 
-/// Replaces all files, and then reloads the web servers. It stops at the first failure, and takes nothing back.
+/// Replaces all files, and then reloads the web servers. It stops at the first failure, and takes nothing back. Remarks
+/// for the operator are added to `notes`.
 fn replace_and_reload(update: &WebUpdate, notes: &mut Vec<String>) -> Result<(), String> {
     // An interrupted run may have left backups, which must not come back after a failure.
     for path in &update.paths {
@@ -66,11 +71,12 @@ fn replace_and_reload(update: &WebUpdate, notes: &mut Vec<String>) -> Result<(),
     Ok(())
 }
 
-/// Puts the staged file in place, and keeps the old one as [`backup_of`]. A hard link is preferred, because it needs no room.
+/// Puts `PATH.new` in place, and keeps the old file as `PATH.old`. That backup is a hard link if possible, which needs
+/// no room.
 fn replace(path: &str) -> io::Result<()> {
     if Path::new(path).exists() && fs::hard_link(path, backup_of(path)).is_err() {
         let copied = fs::copy(path, backup_of(path));
-        // Half a backup must not come back.
+        // Delete an incomplete copy, so that it is never restored.
         copied.inspect_err(|_| drop(fs::remove_file(backup_of(path))))?;
     }
     fs::rename(format!("{path}.new"), path)
@@ -80,8 +86,10 @@ fn backup_of(path: &str) -> String {
     format!("{path}.old")
 }
 
-/// Deletes the test tokens of other servers. A folder that was copied from one has its token, which would make its test
-/// pass here.
+/// Deletes the test tokens of other servers, in the folder and below it.
+///
+/// Each server has a *token*, a file that it requests from the others to test their relay. If this folder was copied
+/// from another server, it has that server's token. That server's test would then pass here without any relay.
 fn remove_other_tokens(folder: &Path, own_token: &str) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let (name, Ok(kind)) = (entry.file_name(), entry.file_type()) else { continue };

@@ -20,6 +20,7 @@ use crate::driver::disk::paths::CONFIG_DEFAULT;
 use crate::encoding::json::objects;
 use crate::tools::host::file::Files;
 
+/// The file in picored's folder that lists this server's sites.
 const PLAN_FILE: &str = "plan.json";
 
 objects! {
@@ -28,11 +29,11 @@ objects! {
     pub struct WebUpdate {
         /// The files whose content changes.
         pub paths: Vec<String>,
-        /// The running web servers that include one of those.
+        /// The names of the running web servers that include one of the changed files.
         pub reloads: Vec<String>,
         /// A new file among the operator's own, which makes nginx keep its connections to the other servers open.
         pools_file: Option<PathBuf>,
-        /// This server's token for the test of the relay.
+        /// The name of the file that this server requests from the others to test the relay.
         token: String,
         /// Set if no set-up has written the files here yet. The folder alone does not tell, because Docker creates it for a
         /// mount.
@@ -44,6 +45,7 @@ objects! {
     /// What the operator must be told after [`WebUpdate::apply`].
     #[derive(Serialize)]
     pub struct AppliedUpdate {
+        /// Remarks, such as that the operator must restart a container.
         pub notes: Vec<String>,
         /// Why the web servers keep their old files.
         pub failure: Option<String>,
@@ -52,7 +54,7 @@ objects! {
 
 impl WebUpdate {
     /// Compares the `wanted` files with those on this server. It changes nothing. `sites` is what was found about this
-    /// server's sites and web server, if it shares any site.
+    /// server's sites and web server, if it shares any site. `token` is the name of its file for the relay's test.
     pub fn plan(wanted: &Files, sites: Option<&WebSurvey>, token: &str) -> Self {
         let changed =
             wanted.iter().filter(|(path, text)| fs::read_to_string(path).ok().as_ref() != Some(text));
@@ -64,6 +66,8 @@ impl WebUpdate {
             ..Self::default()
         };
 
+        // The web server is found by a site's address. If this server shares no site any more, the last set-up has
+        // recorded one.
         let addr = sites.and_then(|survey| survey.plan.addr());
         let web_servers = WebServers::find(addr.or_else(|| HandOverPlan::read_in(FOLDER).ok()??.addr()));
         update.reloads = web_servers.users(&update.folders_to_reload());
@@ -83,6 +87,7 @@ impl WebUpdate {
         Self { reloads: Vec::new(), pools_file: None, ..self.clone() }
     }
 
+    /// Whether a file in this folder changes.
     fn changes(&self, folder: &str) -> bool {
         self.paths.iter().any(|path| Path::new(path).starts_with(folder))
     }
@@ -98,6 +103,7 @@ impl WebUpdate {
         if !self.paths.iter().all(|path| is_only_for_picored(path)) {
             folders = self.folders();
         }
+        // A new pools file needs a reload of the web server that has picored's line.
         if self.pools_file.is_some() {
             folders.push(FOLDER);
         }
@@ -105,10 +111,14 @@ impl WebUpdate {
     }
 }
 
-/// Whether a web server waits for files in these `folders`. One whose configuration was copied from another server cannot
-/// start without them. One in a container may also need them to get its first certificate.
+/// Whether a web server cannot serve the site until the files in these `folders` are written. There are two cases.
+///
+/// At the first install, a web server in a container may need the relay to get its first certificate. And a web server
+/// whose configuration was copied from another server may include a folder that does not exist here yet, so that it
+/// cannot start.
 fn is_awaited(folders: &[&str], sites: Option<&WebSurvey>, web_servers: &WebServers) -> bool {
     let has_container = sites.is_some_and(|survey| survey.plan.container.is_some());
+    // Before the first install, picored's configuration file does not exist.
     if has_container && !folders.is_empty() && !Path::new(CONFIG_DEFAULT).exists() {
         return true;
     }

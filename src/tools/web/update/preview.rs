@@ -5,9 +5,10 @@ use crate::tools::web::facts::FOLDER;
 use crate::tools::web::render::relay;
 
 impl WebUpdate {
-    /// The lines for the plan that `install` shows.
+    /// The lines about this update in the list of steps that `install` shows.
     pub fn steps_for_install(&self) -> Vec<String> {
         let mut places = Vec::from_iter(self.folders().into_iter().map(String::from));
+        // The pools file makes nginx keep its connections to the other servers open.
         if let Some(file) = &self.pools_file {
             places.push(file.display().to_string());
         }
@@ -20,7 +21,7 @@ impl WebUpdate {
         steps
     }
 
-    /// The line for the plan that deploy shows. It is `None` if nothing changes.
+    /// The line about this update in the list of steps that deploy shows. It is `None` if nothing changes.
     pub fn step_for_deploy(&self) -> Option<String> {
         let mut parts = Vec::new();
         for (folder, purpose) in [(relay::FOLDER, "the relay for certificates"), (FOLDER, "the hand-over")] {
@@ -40,6 +41,7 @@ impl WebUpdate {
         Some(steps.join("; "))
     }
 
+    /// A step for each web server that will be reloaded.
     fn reload_steps(&self) -> impl Iterator<Item = String> {
         self.reloads.iter().map(|name| format!("test and reload {name}"))
     }

@@ -1,4 +1,5 @@
-//! The page's files beside `status.json`. They are built in, so they fit the data however picored was installed.
+//! Writes the status page's fixed files: `index.html`, and the script, the style sheet and the icon that it loads. They
+//! are built into the program, so they always fit the data in `status.json`, however picored was installed.
 
 use std::fs;
 use std::io::Write;
@@ -7,9 +8,11 @@ use std::path::Path;
 use crate::encoding::hash::Fnv;
 use crate::tools::history_files::{Access, head, replace};
 
-/// The text by which picored knows its own files. Every version has it near the start.
+/// The text by which picored recognizes these files as its own. Every version has it near the start of each. It is
+/// unrelated to the marks of the hand-over.
 pub const MARK: &str = "picored's status page";
-/// The hash of version 0.4's `index.html` from its third line on. That page has its script inside.
+/// The hash of version 0.4's `index.html`, from its third line on. That page has its own script inside, so an update of
+/// `picored.js` would not reach it.
 const INDEX_OF_0_4: u32 = 0xf861_5f2c;
 
 const INDEX: &[u8] = include_bytes!("../../../../etc/status/index.html");
@@ -38,9 +41,9 @@ pub fn create_index(path: &Path) -> Result<(), String> {
     if has_content(path) { Ok(()) } else { write(path, INDEX) }
 }
 
-/// Whether somebody else has written this file.
-pub fn is_foreign(path: &Path, mark: &str) -> bool {
-    has_content(path) && !head(path).contains(mark)
+/// Whether somebody else has written this file: it is not empty, and its first bytes lack picored's `signature`.
+pub fn is_foreign(path: &Path, signature: &str) -> bool {
+    has_content(path) && !head(path).contains(signature)
 }
 
 /// Whether the file exists and is not empty. A power cut can leave a new file empty.
@@ -48,12 +51,14 @@ fn has_content(path: &Path) -> bool {
     path.metadata().is_ok_and(|metadata| metadata.len() > 0)
 }
 
+/// Whether the file is the unedited `index.html` of version 0.4.
 fn is_of_0_4(index: &Path) -> bool {
     let text = fs::read_to_string(index).unwrap_or_default();
     let body = text.splitn(3, '\n').nth(2).unwrap_or_default();
     Fnv::start().write(body.as_bytes()).hash() == INDEX_OF_0_4
 }
 
+/// Replaces the file with one that everybody may read.
 fn write(path: &Path, content: &[u8]) -> Result<(), String> {
     replace(path, Access::Public, |out| out.write_all(content))
 }

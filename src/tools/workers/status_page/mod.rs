@@ -17,23 +17,27 @@ use crate::history::archive::History;
 use crate::history::archive::page::{PageData, conceal};
 use crate::tools::history_files::{error_text, write_page_data};
 
-/// The start of a `status.json` that the daemon has written. `etc/status/write-status` knows it too.
+/// The start of a `status.json` that the daemon has written, by which that file is recognized as picored's. The script
+/// `etc/status/write-status` looks for it too.
 const PUBLIC: &str = "{\"public\":true,";
 
+/// The content of `status.json`.
 #[derive(Serialize)]
 struct PublicPage<'a> {
     /// This must be the first field: see [`PUBLIC`].
     public: bool,
+    /// The figures, in the form that the private page uses too.
     #[serde(flatten)]
     shared: PageData<'a>,
 }
 
-/// Writes the page of the setting `status_page`. It never replaces a file of somebody else.
+/// Writes the status page into the folder that the setting `status_page` names. `page` has that setting, `now` is in
+/// Unix seconds, and `config` is the configuration file. It never replaces a file that somebody else has written.
 pub fn publish(page: &Page, mut history: History, now: u32, config: &Path) -> Result<(), String> {
     let folder = Path::new(&page.folder);
     let (data, index) = (folder.join("status.json"), folder.join("index.html"));
-    for (path, mark) in [(&data, PUBLIC), (&index, assets::MARK)] {
-        if assets::is_foreign(path, mark) {
+    for (path, signature) in [(&data, PUBLIC), (&index, assets::MARK)] {
+        if assets::is_foreign(path, signature) {
             let path = path.display();
             return Err(format!("{path} is not picored's; give \"status_page\" a folder of its own"));
         }
@@ -47,6 +51,7 @@ pub fn publish(page: &Page, mut history: History, now: u32, config: &Path) -> Re
         .create(folder)
         .map_err(|error| error_text(folder, &error))?;
 
+    // Hide the apps and servers that the operator has removed from the configuration.
     if let Ok((config, _)) = files::load_parts(config) {
         removed::hide(&config, &mut history);
     }

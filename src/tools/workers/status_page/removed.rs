@@ -1,9 +1,12 @@
 //! Hides on the status page the apps and servers that the operator has removed. The history's file keeps them.
 //!
 //! The history has a *row* for each app on each server, and a *site row* for the app as a whole. A row is a list of
-//! *spans*, periods with one state, so its end shows when it was last recorded. A row is *abandoned* if it ends well before
-//! the newest row of its app. That stands in for "removed" where the configuration cannot tell. A site row is dropped if it
-//! is abandoned and no handler publishes the app any more.
+//! *spans*, periods with one state, so its end shows when it was last recorded. A row is *abandoned* if it ends well
+//! before the newest row of its app.
+//!
+//! The configuration usually tells whether a server was removed. If it does not list the servers, an abandoned row
+//! counts as that of a removed server. A site row is dropped if it is abandoned and no handler publishes the app any
+//! more.
 
 use crate::config::Config;
 use crate::history::archive::History;
@@ -11,11 +14,12 @@ use crate::history::archive::page::FORMER_SERVER;
 use crate::history::row::Row;
 use crate::history::span::State;
 
-/// A row that ends this long before the others of its app is no longer recorded. The time allows for a slow start.
+/// A row is abandoned if it ends more than this long before the newest row of its app. The time allows for a slow
+/// start.
 const ABANDONED_SECS: u32 = 15 * 60;
 
-/// Drops the rows of removed apps. A removed server only loses its name, because what it has cost the visitors still
-/// counts for the site.
+/// Drops the rows of removed apps from this copy of the history. The row of a removed server stays, because its outages
+/// still count for the site, but the server's name is replaced with "A former server".
 pub fn hide(config: &Config, history: &mut History) {
     history.rows.retain(|row| config.agent.apps.iter().any(|app| *app.check.name == row.app));
 
@@ -37,8 +41,10 @@ pub fn hide(config: &Config, history: &mut History) {
     history.rows.retain(|row| !(row.is_site() && unpublished.contains(&row.app)));
 }
 
-/// Whether the row's server no longer has the app. It is `None` if the configuration does not list the servers.
+/// Whether the row's server was removed, or no longer has the app. It is `None` if the configuration does not list the
+/// servers. `app_end` is the end of the app's newest row.
 fn is_removed(config: &Config, row: &Row, app_end: u32) -> Option<bool> {
+    // The setting `retired` lists servers that are out of service for good.
     if config.agent.safety.retired.iter().any(|name| **name == row.node) {
         return Some(true);
     }
@@ -46,6 +52,7 @@ fn is_removed(config: &Config, row: &Row, app_end: u32) -> Option<bool> {
         return Some(server.apps.iter().all(|(app, _)| **app != row.app));
     }
 
+    // Without an entry for the server, the list of the expected members decides, if the configuration has one.
     let members = &config.agent.membership.members;
     if members.is_empty() {
         return None;
@@ -55,16 +62,19 @@ fn is_removed(config: &Config, row: &Row, app_end: u32) -> Option<bool> {
     Some(!is_listed && !is_running(row, app_end))
 }
 
+/// Whether the row's server was running at `app_end`, the latest time that is recorded for its app.
 fn is_running(row: &Row, app_end: u32) -> bool {
     let Some(last) = row.spans.last() else { return false };
     last.to == app_end && !matches!(last.observation.state, State::Left | State::Off | State::Failed)
 }
 
+/// Whether some handler publishes the app's addresses.
 fn has_handler(config: &Config, app: &str) -> bool {
     config.agent.handlers.iter().any(|handler| handler.mode.publishes() && handler.has_app(app))
 }
 
-/// The time up to which the row is recorded. A row without spans has only totals, which reach up to `summed`.
+/// The time up to which the row is recorded, in Unix seconds. Old spans are added up into totals, so a row may have
+/// none left. It then ends where its totals do, at `summed`.
 fn end(row: &Row) -> u32 {
     row.spans.last().map_or(row.summed, |span| span.to)
 }

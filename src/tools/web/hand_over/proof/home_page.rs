@@ -15,6 +15,8 @@ use crate::tools::web::request::{TEST_PATH, TIMEOUT, is_from, request};
 /// The number of times that a page must fail when it is handed over, and work when it is not. One time proves nothing,
 /// because an overloaded peer fails at random.
 const FAILURES_MIN: usize = 3;
+/// The advice for a page that fails only when it is handed over. It names the likely cause: picored's line in a block
+/// of the web server that visitors do not reach directly.
 const INNER_BLOCK: &str = "on both servers, picored's line belongs only in the blocks for ports 80 and 443";
 
 /// What the hand-over to one peer does to the home page.
@@ -38,7 +40,8 @@ struct HomePageRequests {
 }
 
 impl Tester<'_> {
-    /// Compares the home page that is handed over to the peer with the same page straight from that peer.
+    /// Compares the home page that is handed over to the peer with the same page straight from that peer. `name` is the
+    /// host name to request, and `number` is the peer's number in the web server's files.
     pub(super) fn compare_home_page(
         &mut self,
         site: &SharedSite,
@@ -48,6 +51,7 @@ impl Tester<'_> {
     ) -> PageEffect {
         let here = request(site, name, "/", "");
         let there = to_peer(peer, here.clone());
+        // This header tells picored's line to hand the request over to the peer with that number.
         let through = request(site, name, "/", &format!("Picored-Step: test{number}\r\n"));
         let requests = HomePageRequests { here, there, through };
         // The web server's files of version 0.6 do not support this test.
@@ -59,6 +63,7 @@ impl Tester<'_> {
         for _ in 0..FAILURES_MIN {
             let Some(direct) = self.fetch_page(&requests.there) else { return PageEffect::None };
             failure = match Page::fetch(&requests.through, TIMEOUT) {
+                // A rate limit has hit the test, which says nothing about the hand-over.
                 Ok(Page { status: 429, .. }) => return PageEffect::None,
                 Ok(handed @ Page { status: ..500, .. }) => {
                     let change = self.steady_change(direct, handed, &requests);
@@ -75,14 +80,14 @@ impl Tester<'_> {
     }
 
     /// Describes how the `handed` page differs from the `direct` one, if the difference remains when both are requested
-    /// again.
+    /// again. Each `difference(…)?` returns early once no difference is left.
     fn steady_change(&mut self, direct: Page, handed: Page, requests: &HomePageRequests) -> Option<String> {
         let HomePageRequests { here, there, through } = requests;
         let (mut direct, mut handed) = (vec![direct], vec![handed]);
         difference(&direct, &handed)?;
 
-        // The requests go direct, handed, handed, direct. If the application has two workers that take turns and answer
-        // differently, each list thus gets a page from both.
+        // The requests go in the order direct, handed, handed, direct. If the application alternates between two
+        // workers that answer differently, each list thus gets a page from both.
         handed.push(self.fetch_page(through)?);
         direct.push(self.fetch_page(there)?);
         difference(&direct, &handed)?;
@@ -93,19 +98,22 @@ impl Tester<'_> {
         difference(&direct, &handed)
     }
 
-    /// Whether the peer may have the mark `out`. It then refuses what it is handed, so a failed page shows no fault in the
-    /// set-up.
+    /// Whether the peer may have the mark `out`. Such a peer refuses the requests that are handed over to it, so a
+    /// failed page shows no fault in the set-up.
     ///
-    /// Such a peer passes a visitor's request on, so a test that looks like a visitor is answered by another server. But a
-    /// peer that has no taker answers itself. The only hint is then that this server is out too, and has not chosen that
-    /// peer.
+    /// This server cannot read the peer's marks, but there are two hints:
+    ///
+    /// 1. This server is out itself, and the daemon has not chosen that peer to take its visitors.
+    /// 2. The peer gets a test request that looks like a visitor's, and does not answer it itself. A peer that is out
+    ///    passes visitors on. This hint is missing if the peer has no server to pass them to.
     fn may_be_out(&self, site: &SharedSite, name: &str, peer: &Peer) -> bool {
         let as_visitor = to_peer(peer, request(site, name, TEST_PATH, AS_VISITOR));
         marks::is_out_without(self.plan, site, peer.addr)
             || !Page::fetch(&as_visitor, TIMEOUT).is_ok_and(|page| is_from(&page, &peer.node))
     }
 
-    /// Fetches a home page. Returns `None` if the application is in trouble.
+    /// Fetches a home page. Returns `None` if the application is in trouble: it gives no answer, a server error or a
+    /// 429. An address that has given no answer is not asked again.
     fn fetch_page(&mut self, request: &HttpTarget) -> Option<Page> {
         if self.hanging_apps.contains(&request.addr.ip()) {
             return None;

@@ -18,7 +18,8 @@ use crate::tools::web::facts::plan::{Peer, SharedSite};
 use crate::tools::web::marks;
 use crate::tools::web::request::{TEST_PATH, TIMEOUT, is_from, peer_test_path, request};
 
-/// A request that fails after this long has met a dead peer, on which a web server gives up after 2 s.
+/// The time after which a failed request counts as a timeout at a dead peer. It is just below the 2 s for which the web
+/// server tries to connect.
 const DEAD_PEER_DELAY: Duration = Duration::from_millis(1_900);
 
 /// The result of testing one name of a site.
@@ -42,11 +43,13 @@ pub struct LineResult {
     pub lacks_pools: bool,
     /// The peers that may get the visitors. A peer that has worked before stays while it does not answer.
     pub usable_peers: Vec<IpAddr>,
+    /// The text of each problem, for the operator.
     pub faults: Vec<String>,
 }
 
 /// The result of sending a test request through this server's web server to one peer.
 pub enum PeerResult {
+    /// The peer has answered with its name.
     Reached,
     /// No answer has arrived, or only a server error.
     NoAnswer,
@@ -55,16 +58,19 @@ pub enum PeerResult {
 }
 
 impl Tester<'_> {
+    /// Tests one host name of the site: first picored's line here, then the web server's configuration, and then each
+    /// peer.
     pub(super) fn test_name(&mut self, site: &SharedSite, name: &str) -> NameResult {
         let lacks_pools = match Page::fetch(&request(site, name, TEST_PATH, ""), TIMEOUT) {
-            // nginx puts a variable between these parentheses. It is empty if nginx has no pools of connections to the
-            // peers.
+            // This server has answered, so the line is in effect. nginx also sends the header `Picored-Pools`, which is
+            // `()` if nginx keeps no connections to the peers open.
             Ok(page) if is_from(&page, &self.plan.node) => page.header("picored-pools") == Some("()"),
             Ok(page) if page.status / 100 == 3 => return NameResult::Redirects,
             Ok(_) => return NameResult::NoLine,
             Err(why) => return NameResult::NoAnswer(why),
         };
 
+        // `true` says that the line is known to be in effect for this name.
         let flaws = self.web_servers.flaws(self.plan, name, true);
         let faults = Vec::from_iter(flaws.iter().map(|flaw| flaw.text().to_owned()));
         let mut result = LineResult { lacks_pools, faults, ..LineResult::default() };
@@ -78,10 +84,12 @@ impl Tester<'_> {
                     result.add_reached_peer(peer, self.compare_home_page(site, name, number, peer))
                 }
                 PeerResult::NoAnswer => {
+                    // The peer may only be down for now. If an earlier test has reached it, it stays usable.
                     if marks::was_reached(self.plan, name, peer.addr) {
                         result.usable_peers.push(peer.addr);
                     }
-                    // With that flaw, the test ends at the site's error page, and never asks the peer.
+                    // `PageFirst` means that the site's own error page comes before picored's. The test then ends at
+                    // that page and never asks the peer, so the peer is not to blame.
                     if !flaws.contains(&Flaw::PageFirst) {
                         result.faults.push(format!("no way to {}: {NO_ANSWER}", peer.node));
                     }
@@ -116,8 +124,9 @@ impl Tester<'_> {
         let began = Instant::now();
         match Page::fetch(&request(site, name, &peer_test_path(number), ""), TIMEOUT) {
             Ok(page) if is_from(&page, &peer.node) => PeerResult::Reached,
-            // picored's own rules in the web servers answer with 409 and 412. Any other status below 500 is not from those
-            // rules.
+            // picored's own rules answer 409 if the web server cannot read the marks, and 412 if the peer does not
+            // trust this server. Any other status below 500 comes from the site itself, so the request has missed
+            // picored's line.
             Ok(Page { status: 409, .. }) => PeerResult::Misconfigured(NO_MARKS),
             Ok(Page { status: 412, .. }) => PeerResult::Misconfigured(NOT_TRUSTED),
             Ok(Page { status: ..500, .. }) => PeerResult::Misconfigured(NO_LINE),
@@ -132,6 +141,7 @@ impl Tester<'_> {
 }
 
 impl LineResult {
+    /// Records a peer that the test request has reached. It is usable, unless the hand-over makes the home page fail.
     fn add_reached_peer(&mut self, peer: &Peer, effect: PageEffect) {
         if !matches!(effect, PageEffect::Fails(_)) {
             self.has_working_peer = true;

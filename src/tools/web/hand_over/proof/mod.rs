@@ -27,6 +27,7 @@ use tally::Tally;
 
 /// The headers that make a request from this server look like that of a visitor who comes through a tunnel.
 const AS_VISITOR: &str = "User-Agent: Mozilla/5.0 (picored)\r\nX-Forwarded-For: 192.0.2.255\r\n";
+/// The fault of a site that is served by a program for which picored has no hand-over.
 const OTHER_PROXY: &str = "picored cannot make this site's proxy hand visitors over, or relay certificate renewals. To do \
                            without both, add \"without\": [\"hand-over\", \"relay\"] to \"safety\", and run `picored install`";
 
@@ -40,7 +41,7 @@ pub struct Proof {
     pub faults: Vec<String>,
     /// Set if the operator still has to add picored's line.
     pub lacks_line: bool,
-    /// Set if the web server hands over only once picored has noticed a fault.
+    /// Set if the web server hands over only once picored has noticed a failure and set a mark, as Apache does.
     pub needs_mark: bool,
     /// Set if the web server makes a new connection for each request that it hands over.
     pub lacks_pools: bool,
@@ -49,9 +50,10 @@ pub struct Proof {
     pub writes: Option<Writes>,
     /// The notice that install and deploy print about `writes`.
     pub about_writes: Option<String>,
-    /// Each name with its usable peers, or with `None` if it lacks picored's line. [`marks::link`] makes the links from
-    /// this, without which the web server sees no mark for a peer. A name that has not answered is left out, and so keeps
-    /// its links.
+    /// Each host name with the peers that may get its visitors, or with `None` if the name lacks picored's line.
+    ///
+    /// [`marks::link`] makes a symbolic link for each such peer, and the web server uses only the peers that have one.
+    /// A name that has not answered is left out here, so that its links stay as they are.
     #[serde(skip)]
     pub links: Vec<(String, Option<Vec<IpAddr>>)>,
 }
@@ -84,6 +86,7 @@ impl HandOverPlan {
 }
 
 impl Tester<'_> {
+    /// Tests one site: the hand-over of each host name and, on a standby, that writes are refused.
     pub fn test(&mut self, site: &SharedSite) -> Proof {
         if self.addr != Some(site.addr) {
             self.addr = Some(site.addr);
@@ -95,6 +98,8 @@ impl Tester<'_> {
         if proof.protection == Protection::Broken {
             proof.faults.extend(selinux::advice(selinux::FILE_SYSTEM.as_ref()).map(String::from));
         }
+        // No hand-over normally means only that the operator has yet to add the line. It is a fault if the site's proxy
+        // cannot hand over at all, and the plan says that the first install has found such a proxy too.
         if proof.protection == Protection::Off
             && self.plan.has_other_proxy
             && self.web_servers.has_other_proxy()
@@ -102,7 +107,7 @@ impl Tester<'_> {
             proof.protection = Protection::Broken;
             proof.faults = vec![OTHER_PROXY.into()];
         }
-        // The operator has chosen to do without the hand-over, so its faults are not reported.
+        // If the operator has chosen to do without the hand-over, its faults are not reported.
         if self.plan.is_waived && proof.protection != Protection::On {
             proof = Proof { app: proof.app, links: proof.links, ..Proof::default() };
         }
@@ -112,6 +117,7 @@ impl Tester<'_> {
         proof
     }
 
+    /// Tests the site's host names and their aliases, and adds the results up.
     fn test_all_names(&mut self, site: &SharedSite) -> Tally {
         let mut tally = Tally::default();
         for name in &site.names {
@@ -119,7 +125,9 @@ impl Tester<'_> {
             tally.add_name(self.plan, &self.web_servers, name, &result);
         }
 
-        // An alias is a name with or without `www`, which the site need not serve. It gets links, but causes no fault.
+        // An alias is a host name with `www.` added or removed. The site need not serve it, so its test only finds the
+        // usable peers, and reports no fault. It is tested if the site has picored's line, or if the alias had the line
+        // in an earlier test.
         for alias in &site.aliases {
             if tally.has_line() || marks::had_line(self.plan, alias) {
                 let result = self.test_name(site, alias);
@@ -146,7 +154,8 @@ impl Tester<'_> {
         site.names.iter().map(|name| self.web_servers.mark_delay(self.plan, name)).max().unwrap_or_default()
     }
 
-    /// Whether a visitor of each name is now answered by a peer.
+    /// Whether the site's visitors are now answered by a peer. That must be so for each host name that has picored's
+    /// line, and there must be such a name.
     pub fn hands_over(&mut self, site: &SharedSite) -> bool {
         let plan = self.plan;
         let mut names = site.names.iter().filter(|name| marks::had_line(plan, name)).peekable();
@@ -157,7 +166,10 @@ impl Tester<'_> {
     /// peer can be reached.
     fn hands_name_over(&mut self, site: &SharedSite, name: &str) -> bool {
         let mut peers = self.plan.peers_of(site);
+        // Keep the peers to which the current marks send this name's visitors.
         peers.retain(|(_, peer)| marks::passes_to(self.plan, name, peer.addr));
+        // `has_real_tests` is false if version 0.6 has written the web server's files. Without any peer, the result is
+        // false.
         if !self.plan.has_real_tests || peers.is_empty() {
             return peers.iter().any(|(number, peer)| {
                 matches!(self.test_peer(site, name, *number, peer), PeerResult::Reached)

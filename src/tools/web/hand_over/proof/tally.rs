@@ -1,4 +1,5 @@
-//! Adds the test results of a site's host names up to one verdict on its hand-over.
+//! Adds up the test results of a site's host names to one result for its hand-over. A *peer* is another server of the
+//! site.
 //!
 //! The hand-over is *off* if no name has picored's line, and *broken* if some name reaches no peer. Otherwise it is *on*, or
 //! *partly* on if there are faults. For example, a site is partly on if each name reaches only one of its two peers.
@@ -30,6 +31,8 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// Adds the result of one host name. It reads the `plan` for what earlier tests have found, and `web_servers` for
+    /// problems in the configuration.
     pub fn add_name(
         &mut self,
         plan: &HandOverPlan,
@@ -42,11 +45,13 @@ impl Tally {
             NameResult::Redirects => {}
             NameResult::NoAnswer(why) => {
                 self.has_broken_name = true;
+                // Without an answer, the finding of the previous test applies.
                 self.has_line |= marks::had_line(plan, name);
                 self.faults.push(format!("{name} does not answer at port 443: {why}"));
             }
             NameResult::NoLine => {
                 self.has_broken_name = true;
+                // `false` says that no request has shown the line to be in effect.
                 self.add_unreached_line(name, &web_servers.flaws(plan, name, false));
             }
             NameResult::Line(result) => {
@@ -61,7 +66,8 @@ impl Tally {
     /// Adds a name whose test has not reached picored's line. `flaws` are the problems that show in the web server's
     /// configuration.
     fn add_unreached_line(&mut self, name: &str, flaws: &[Flaw]) {
-        // Flaws are only found in blocks that have the line, so they show that the line is there.
+        // Flaws are only found in blocks that have the line, so they show that the line is there. The exception is
+        // `Unreadable`, which says only that this user may not read the configuration.
         self.has_line |= flaws.iter().any(|flaw| *flaw != Flaw::Unreadable);
         // A web server that demands a client certificate refuses the test, even if it has the line.
         if !flaws.contains(&Flaw::ClientCertificates) {
@@ -84,8 +90,11 @@ impl Tally {
         self.has_line
     }
 
+    /// The result for the whole site. `needs_mark` says that the web server hands over only once picored has set a
+    /// mark.
     pub fn into_proof(self, site: &SharedSite, needs_mark: bool) -> Proof {
-        // An application may redirect every unknown page, so redirects do not show that the line is unnecessary.
+        // If every name has answered with a redirect, the operator is asked to add the line. Some name must serve the
+        // site, and its application may just redirect every unknown path, such as that of the test.
         let all_names_redirect = !self.has_line && !self.has_broken_name;
         Proof {
             app: site.app.clone(),

@@ -24,6 +24,7 @@ pub struct Changes {
 }
 
 impl Changes {
+    /// The lines to print: the diff, and then each note once.
     pub fn text(self) -> Vec<String> {
         let notes = BTreeSet::from_iter(self.notes).into_iter().map(|note| format!("Note: {note}."));
         self.diff.into_iter().chain(notes).collect()
@@ -32,11 +33,15 @@ impl Changes {
 
 /// One of the operator's files, before and after picored's line is added or removed.
 pub struct SiteEdit {
+    /// The name of the web server's process, such as `nginx`.
     pub web_server: String,
     /// The file's path with all links resolved, so that a link in `sites-enabled` stays a link.
     pub path: PathBuf,
+    /// The file's present text.
     pub before: String,
+    /// The file's text after the edit.
     pub after: String,
+    /// The change as it is shown to the operator.
     pub diff: String,
     /// The reason why the line must not be added yet, if there is one.
     pub obstacle: Option<&'static str>,
@@ -44,6 +49,7 @@ pub struct SiteEdit {
 
 /// The changes that take picored's line out of one web server.
 pub struct LineRemoval {
+    /// The name of the web server's process.
     pub web_server: String,
     /// The operator's files without the line.
     pub edits: Vec<SiteEdit>,

@@ -14,22 +14,27 @@ pub struct WebInstance {
     pub place: Place,
     /// The main process, if the web server is running.
     pub process: Option<Process>,
-    /// The port at which this web server has taken a connection for the site. `None` if it has not.
+    /// The port at which this web server has accepted picored's test connection to the site. `None` if that connection
+    /// has not reached it.
     pub port: Option<u16>,
 }
 
 impl WebInstance {
-    /// The main process, if it is known to serve the site. Another process of that name may belong to an application.
+    /// The main process, if it is the *front*: the process that takes the site's connections. A web server that only
+    /// runs on the same machine, for example as a part of an application, is no front.
     pub fn front(&self) -> Option<&Process> {
         self.process.as_ref().filter(|_| self.port.is_some())
     }
 
+    /// The command line of [`Self::front`]. It is empty if there is none.
     pub fn arguments(&self) -> Vec<String> {
         self.front().map(Process::arguments).unwrap_or_default()
     }
 
-    /// The advice for a container that does not mount picored's folders. A folder that was deleted and made again counts as
-    /// missing, because the container still has the old one.
+    /// The advice for a container that does not mount picored's files and the marks. It is empty if nothing is missing.
+    ///
+    /// A folder that was deleted on the host and made again counts as missing, because the container still has the old
+    /// one.
     pub fn missing_mounts(&self) -> Vec<String> {
         let folders = [facts::FOLDER, MARKS];
         if !self.place.is_container() || folders.iter().all(|folder| self.place.shares(folder)) {

@@ -1,5 +1,6 @@
-//! The one interface to a web server. An [`Adapter`] finds and reads it, and renders its files. The [`WebServer`] that
-//! it has read tells what no request can show, and tests and reloads itself.
+//! The interface to all kinds of web server. An [`Adapter`] stands for one kind, such as nginx: it finds and reads such
+//! a web server, and renders picored's files for it. A [`WebServer`] is one that was read. It answers questions about
+//! its configuration, and can be tested and reloaded.
 //!
 //! A *flaw* is a setting in the operator's configuration that would harm the hand-over. The *plan* lists this server's
 //! shared sites, and the *survey* is the plan with all else that picored's files are made from. "picored's folders" are
@@ -47,7 +48,7 @@ pub trait Adapter {
     /// configuration that was copied from another server.
     fn render(&self, input: &HandOverInput<'_>) -> Rendered;
 
-    /// Renders the files for the relay alone.
+    /// Renders the files for the relay alone. `copied` has the operator's settings from [`WebServer::copy_settings`].
     fn render_relay(&self, relay: &RelayInput, copied: &Copied) -> Rendered;
 
     /// Applies changed marks, for a web server that cannot look at them itself. `folder` is the one that has `plan.json`.
@@ -58,6 +59,7 @@ pub trait Adapter {
 
 /// One web server whose configuration picored has read.
 pub trait WebServer {
+    /// Where this web server runs.
     fn instance(&self) -> &WebInstance;
 
     /// The line that includes picored's file, or `None` if the operator cannot or need not add one.
@@ -78,7 +80,8 @@ pub trait WebServer {
     /// The flaws in the configuration for this name. Returns `None` if no part that serves the name has picored's line.
     fn flaws(&self, site: &ServedName<'_>) -> Option<Vec<Flaw>>;
 
-    /// The changes that the operator's files need, other than what [`LineAdvice::advice`] and [`Self::flaws`] say.
+    /// The changes that the operator's files need. It leaves out the general advice on the line
+    /// ([`LineAdvice::advice`]), and what [`Self::flaws`] reports already.
     fn changes(&self, _survey: &WebSurvey) -> Changes {
         Changes::default()
     }
@@ -93,7 +96,7 @@ pub trait WebServer {
         Vec::new()
     }
 
-    /// The URL paths that are mapped to a folder of another name, as they are written.
+    /// The URL paths under which the configuration serves a folder of another name, as nginx's `alias` does.
     fn aliases(&self) -> Vec<String> {
         Vec::new()
     }
@@ -101,7 +104,8 @@ pub trait WebServer {
     /// Adds the ways in which the operator's own configuration answers ACME challenges.
     fn add_challenges(&self, _challenges: &mut Challenges) {}
 
-    /// The renewals that `acme-clients.sh` cannot find on the host.
+    /// The certificates that are renewed in or by this web server. The script `acme-clients.sh` finds only those of the
+    /// ACME clients on the host.
     fn renewals(&self) -> Vec<Renewal> {
         Vec::new()
     }
@@ -121,17 +125,19 @@ pub trait WebServer {
         None
     }
 
-    /// The warning that the operator must read before he chooses the hand-over. `None` if he chooses it by adding the line.
+    /// For a web server that needs no line: the warning that the operator must read before he agrees to the hand-over.
+    /// `None` for the others, where adding the line is his agreement.
     fn caveat(&self) -> Option<&'static str> {
         None
     }
 
-    /// Whether the web server hands over only once picored has noticed a fault.
+    /// Whether the web server hands over only once picored has noticed a failure and set a mark. Other web servers also
+    /// hand over a request that has just failed.
     fn needs_mark(&self) -> bool {
         false
     }
 
-    /// Whether the relay works only behind the web server's redirect to HTTPS.
+    /// Whether a CA's challenge reaches the relay only after it has followed the web server's redirect to HTTPS.
     fn relays_behind_redirect(&self) -> bool {
         false
     }
@@ -162,13 +168,14 @@ pub trait WebServer {
         Vec::new()
     }
 
-    /// The reverse of [`WebServer::edits`] and [`WebServer::add_pools`]. `None` unless picored can test the result.
+    /// The changes that undo [`WebServer::edits`] and [`WebServer::add_pools`]. `None` unless picored can test the
+    /// result.
     fn line_removal(&self) -> Option<LineRemoval> {
         None
     }
 }
 
-/// One name of a site.
+/// One host name of a site, about which a web server is asked.
 pub struct ServedName<'a> {
     pub plan: &'a HandOverPlan,
     pub name: &'a str,
@@ -176,7 +183,9 @@ pub struct ServedName<'a> {
     pub has_line: bool,
 }
 
+/// The result of a reload that has not failed.
 pub enum Reloaded {
+    /// The web server has been told to use the new files.
     Done,
     /// picored has no safe way to reload the web server, so the operator must do it. The new files stay.
     ByOperator,

@@ -10,8 +10,11 @@ pub fn outside_of(networks: &[String], addrs: &[IpAddr]) -> Vec<String> {
 }
 
 fn contains(network: &str, addr: IpAddr) -> bool {
+    // A single address is a network with the longest possible prefix. That fits IPv4 too, whose unused bits are all
+    // zero.
     let (start, length) = network.trim().split_once('/').unwrap_or((network.trim(), "128"));
     let (Ok(start), Ok(length)) = (start.parse::<IpAddr>(), length.parse::<u32>()) else { return false };
+    // The leading zeros of the XOR are the bits that the two addresses share.
     start.is_ipv4() == addr.is_ipv4() && (bits(start) ^ bits(addr)).leading_zeros() >= length
 }
 

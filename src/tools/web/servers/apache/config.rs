@@ -17,16 +17,19 @@ const FILES: [&str; 4] = [
     "/usr/local/apache2/conf/httpd.conf",
 ];
 
+/// Apache's whole configuration.
 pub struct ApacheConfig {
     /// The words of each line in all configuration files, without the comments.
     lines: Vec<Vec<String>>,
 }
 
 impl ApacheConfig {
-    /// Reads the file that Apache was started with, or else the usual one.
+    /// Reads the main file that Apache was started with, or else the usual one, and all that it includes. `reading`
+    /// notes what cannot be read.
     pub fn read(instance: &WebInstance, reading: &mut ConfigReading) -> Self {
         let words = instance.arguments();
         let usual = FILES.into_iter().find(|file| instance.place.has(file)).unwrap_or(FILES[0]);
+        // Apache's option `-d` sets the folder at which relative paths begin, and `-f` the main file.
         let root = option(&words, "-d").map_or_else(|| default_root(usual.as_ref()), PathBuf::from);
         let main_file = root.join(option(&words, "-f").unwrap_or(usual));
         Self { lines: read_lines(reading, &main_file, root) }
@@ -38,6 +41,7 @@ impl ApacheConfig {
         lines.filter(|(name, _)| name.eq_ignore_ascii_case(directive)).map(|(_, arguments)| arguments)
     }
 
+    /// Whether the configuration has a directive of this name.
     pub fn has(&self, directive: &str) -> bool {
         self.arguments(directive).next().is_some()
     }
@@ -52,6 +56,7 @@ impl ApacheConfig {
         self.lines.iter().filter(move |words| words.iter().any(|word| word.contains(text)))
     }
 
+    /// Whether any word of the configuration contains the text.
     pub fn mentions(&self, text: &str) -> bool {
         self.lines_with(text).next().is_some()
     }
@@ -63,8 +68,10 @@ fn default_root(main_file: &Path) -> PathBuf {
     folder.join(if folder.ends_with("conf") { ".." } else { "" })
 }
 
-/// Reads the main file and all that it includes. A missing file is no error, because an `Include` may name a folder, or
-/// stand in a condition that is false.
+/// Reads the main file and all that it includes, except picored's own files. `root` is the folder at which relative
+/// paths begin.
+///
+/// A missing included file is no error, because the `Include` may stand in a condition that is false.
 fn read_lines(reading: &mut ConfigReading, file: &Path, mut root: PathBuf) -> Vec<Vec<String>> {
     let (mut lines, mut seen) = (Vec::new(), BTreeSet::new());
     let mut files = VecDeque::from(reading.files(file));
@@ -79,6 +86,7 @@ fn read_lines(reading: &mut ConfigReading, file: &Path, mut root: PathBuf) -> Ve
             match &*words.first().map(|name| name.to_lowercase()).unwrap_or_default() {
                 "serverroot" => root = target.into(),
                 "include" | "includeoptional" if !is_picoreds(target) => {
+                    // The target may be a file or a folder, so both are tried.
                     files.extend(reading.optional_files(&root.join(target)));
                     files.extend(reading.optional_files(&root.join(target).join("*")));
                 }

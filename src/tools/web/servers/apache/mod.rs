@@ -22,8 +22,10 @@ use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
 use config::ApacheConfig;
 
+/// The adapter, which finds and reads Apache and renders picored's files for it.
 pub struct Apache;
 
+/// One Apache whose configuration was read.
 struct ApacheServer {
     instance: WebInstance,
     config: ApacheConfig,
@@ -88,6 +90,7 @@ impl WebServer for ApacheServer {
     }
 
     fn flaws(&self, _: &ServedName<'_>) -> Option<Vec<Flaw>> {
+        // `LINE` is the text by which picored's line is recognized.
         if !self.includes(LINE) {
             return None;
         }
@@ -96,6 +99,7 @@ impl WebServer for ApacheServer {
 
     fn changes(&self, survey: &WebSurvey) -> Changes {
         let mut notes = Vec::new();
+        // Once the line is there, `flaws` reports this instead.
         if !self.includes(LINE) && self.uses_connection() {
             notes.push(Flaw::RuleForPeer.text().into());
         }
@@ -134,27 +138,32 @@ impl WebServer for ApacheServer {
     fn add_challenges(&self, challenges: &mut Challenges) {
         for words in self.config.lines_with(CHALLENGE_WORD) {
             match Vec::from_iter(words.iter().map(|word| trimmed(word)))[..] {
+                // The folder from which Apache serves the ACME client's tokens.
                 ["Alias", CHALLENGES, folder] => challenges.folders.push(folder.into()),
-                // These only exempt the challenges from other rules.
+                // These lines give no answer of their own. They exempt the challenges from other rules, as `ProxyPass
+                // PATH !` and `RewriteRule PATTERN -` do, or allow access to the folder.
                 ["RewriteCond" | "<Directory", ..] | [_, _, "!" | "-", ..] => {}
                 _ => challenges.has_rules = true,
             }
         }
     }
 
+    /// Apache cannot repeat a request that has failed, so it hands over only once picored has set a mark.
     fn needs_mark(&self) -> bool {
         self.includes(LINE)
     }
 }
 
 impl ApacheServer {
-    /// Whether a rule uses the connection's address, which is a server's after a hand-over.
+    /// Whether a rule uses the connection's address. After a hand-over, that is the sending server's and not the
+    /// visitor's.
     fn uses_connection(&self) -> bool {
         self.config.mentions("CONN_REMOTE_ADDR")
     }
 
-    /// The servers that Apache does not allow to name a visitor in the operator's `RemoteIPHeader`. Without a list of
-    /// proxies, it allows all.
+    /// The addresses of our servers that Apache would not trust to pass on a visitor's address. That can happen only if
+    /// the operator has set a `RemoteIPHeader` and a list of trusted proxies. Without such a list, Apache trusts every
+    /// client.
     fn untrusted_servers(&self, survey: &WebSurvey) -> Vec<String> {
         let lists = self
             .config

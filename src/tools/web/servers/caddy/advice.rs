@@ -14,8 +14,11 @@ use crate::tools::web::servers::adapter::Changes;
 use crate::tools::web::servers::directives::Directive;
 use crate::tools::web::servers::traces::LINE;
 
+/// picored's line.
 const IMPORT: &str = "import /etc/picored-web/Caddyfile";
+/// The first half of picored's line, for a block that has its own `handle_errors`.
 const IMPORT_REQUESTS: &str = "import /etc/picored-web/caddy-requests";
+/// The second half of picored's line, which goes inside that `handle_errors`.
 const IMPORT_ERRORS: &str = "import /etc/picored-web/caddy-errors";
 const VISITOR: &str = "{picored_visitor}";
 const KEEPALIVE_OFF: &str = "keepalive off";
@@ -27,13 +30,15 @@ const HAS_STATUSES: &str = "picored's line does not go with a handle_errors for 
 const HAS_TRUSTED_PROXIES: &str = "{picored_visitor} ignores a proxy's own trusted_proxies, so the application would see \
     your CDN; move that to the global `servers` option, which needs Caddy 2.7";
 
-/// The changes that the Caddyfile `tree` needs.
+/// The changes that the Caddyfile `tree` needs for the sites that the `plan` lists.
 pub fn changes(tree: &Directive, plan: &HandOverPlan) -> Changes {
     let blocks = site_blocks(tree);
     // The blocks that serve picored's sites.
     let mut ours = Vec::from_iter(plan.sites.iter().flat_map(|site| serving(site, &blocks)));
     ours.retain(|block| needs_line(block, tree));
 
+    // Make each proxy pass on the visitor's address, and replace the sender's address where the operator passes that
+    // on.
     let mut diff = Diff::default();
     for proxy in ours.iter().flat_map(|block| proxies(block)) {
         complete_proxy(&mut diff, proxy);
@@ -46,9 +51,11 @@ pub fn changes(tree: &Directive, plan: &HandOverPlan) -> Changes {
     let mut without_line = Vec::from_iter(blocks.iter().filter(|block| !block.has(LINE)));
     let is_ours = |block: &Directive| ours.iter().any(|one| one.line == block.line);
 
-    // Another site that shares a changed snippet needs the line too, which defines what the changes refer to.
+    // Add picored's line to our blocks that lack it. Any other block needs it too if it imports a snippet that the diff
+    // changes, because the changed snippet uses `{picored_visitor}`, which only the line defines.
     while let Some(position) = without_line.iter().position(|block| is_ours(block) || diff.touches(block)) {
         let block = without_line.remove(position);
+        // picored's line cannot be combined with a block such as `handle_errors 404`, so no diff is offered then.
         let handles_statuses = block.children("handle_errors").iter().any(|errors| errors.words.len() > 1);
         if handles_statuses {
             notes.push(HAS_STATUSES.into());
@@ -61,12 +68,14 @@ pub fn changes(tree: &Directive, plan: &HandOverPlan) -> Changes {
 
 /// Whether a block that serves one of picored's sites needs picored's line.
 fn needs_line(block: &Directive, tree: &Directive) -> bool {
-    // The redirect of a block for plain HTTP leads a CA's challenge to the HTTPS block, which has the relay. And a relay that
-    // the Caddyfile imports by itself comes before any redirect.
+    // A block that only redirects has no application to hand over. It needs the line only for the relay, and not even
+    // for that in two cases. A block for plain HTTP redirects a CA's challenge to the HTTPS block, which has the relay.
+    // And if the Caddyfile imports the relay's own file, that comes before any redirect.
     let challenges_reach_relay = serves_only_http(block) || tree.has(relay::FOLDER);
     !(only_redirects(block) && challenges_reach_relay)
 }
 
+/// Whether the block has a redirect, and serves neither an application nor files.
 fn only_redirects(block: &Directive) -> bool {
     !block.find("redir").is_empty() && proxies(block).is_empty() && block.find("file_server").is_empty()
 }
@@ -79,6 +88,7 @@ fn notes(block: &Directive, plan: &HandOverPlan) -> Vec<String> {
     }
     let peers = Vec::from_iter(plan.peers.iter().map(|peer| peer.addr));
     let mut notes = Vec::new();
+    // The block is judged as it will be after the diff.
     if uses_connection(&with_visitor(block), &peers) {
         notes.push(Flaw::RuleForPeer.text().into());
     }
@@ -127,9 +137,13 @@ fn end_keepalive(diff: &mut Diff, transport: &Directive) {
     }
 }
 
-/// Adds picored's line to a block, in two parts if the block has its own `handle_errors`. There, `route` keeps
-/// picored's part first, and Caddy still sorts the operator's directives inside `handle`.
+/// Adds picored's line to a block.
+///
+/// If the block has its own `handle_errors`, the line is added in two halves, and the second goes inside that. Its
+/// content is wrapped as `route { import …; handle { … } }`. `route` keeps picored's import first, and inside `handle`
+/// Caddy still sorts the operator's directives as before.
 fn add_imports(diff: &mut Diff, block: &Directive) {
+    // `last_line` is the line of a directive's closing brace, if it has braces.
     let errors = block.children("handle_errors").into_iter().find(|one| one.last_line.is_some());
     diff.add_below(block, &[if errors.is_some() { IMPORT_REQUESTS } else { IMPORT }.into()]);
 
@@ -138,7 +152,7 @@ fn add_imports(diff: &mut Diff, block: &Directive) {
     diff.set_hunk(&errors.last_line, ["+         }", "+     }", "  }"].map(String::from).into());
 }
 
-/// Whether the directive passes the connection's address to the application.
+/// Whether the directive puts the connection's address into a header or a variable for the application.
 fn names_sender(directive: &Directive) -> bool {
     ["header_up", "request_header", "env"].contains(&directive.word(0))
         && SENDERS.iter().any(|sender| directive.mentions(sender))

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use crate::tools::web::servers::directives::{Directive, FileLine};
 
-/// The hunks by the line that they change. So a snippet's line is changed once, however many sites import it.
+/// The hunks, each under the line that it changes. If several sites import the same named block, a line of that block
+/// therefore has only one hunk.
 #[derive(Default)]
 pub struct Diff(BTreeMap<FileLine, Vec<String>>);
 
@@ -31,23 +32,26 @@ impl Diff {
         self.set_hunk(&directive.line, [head].into_iter().chain(added).collect());
     }
 
+    /// Replaces the directive's line with `text`, which may have several lines.
     pub fn replace(&mut self, directive: &Directive, text: &str) {
         let removed = format!("- {}", directive.words.join(" "));
         let added = text.lines().map(|line| format!("+ {line}"));
         self.set_hunk(&directive.line, [removed].into_iter().chain(added).collect());
     }
 
+    /// Sets the text that is shown for a line of a file. It does nothing if the line is unknown.
     pub fn set_hunk(&mut self, line: &Option<FileLine>, text: Vec<String>) {
         if let Some(line) = line {
             self.0.insert(line.clone(), text);
         }
     }
 
-    /// Whether the diff changes a line of this block, or of a snippet that it imports.
+    /// Whether the diff changes a line of this block, or of anything that the block imports.
     pub fn touches(&self, block: &Directive) -> bool {
         block.all().iter().filter_map(|one| one.line.as_ref()).any(|line| self.0.contains_key(line))
     }
 
+    /// The lines to print, with a heading. There are none if nothing changes.
     pub fn text(self) -> Vec<String> {
         let mut text = Vec::new();
         for (FileLine { file, number }, lines) in self.0 {

@@ -32,12 +32,16 @@ use crate::tools::web::render::relay::RelayInput;
 use addresses::SeenAddress;
 use render::CaddySettings;
 
+/// The usual path of the Caddyfile.
 const FILE: &str = "/etc/caddy/Caddyfile";
 
+/// The adapter, which finds and reads Caddy and renders picored's files for it.
 pub struct Caddy;
 
+/// One Caddy whose configuration was read.
 struct CaddyServer {
     instance: WebInstance,
+    /// The path of its Caddyfile.
     file: PathBuf,
     /// The whole Caddyfile, with its imports.
     tree: Directive,
@@ -57,6 +61,8 @@ impl Adapter for Caddy {
     }
 
     fn read(&self, instance: WebInstance) -> Box<dyn WebServer> {
+        // Prefer the Caddyfile that the running process names, or has in its working folder. `front` is Caddy's
+        // process, if that takes the site's connections.
         let words = instance.arguments();
         let named = option(&words, "--config").or(option(&words, "-c")).unwrap_or("Caddyfile");
         let own = instance.front().map(|process| process.absolute(named));
@@ -86,7 +92,9 @@ impl CaddyServer {
     /// all.
     fn version(&self) -> Vec<u32> {
         let text = match self.process_in_container() {
-            // Go writes the versions of its modules into a program.
+            // picored runs no program of a container, so it searches the program's file. Go writes a line into it for
+            // each module, with the version. The line begins with `mod` for the main module, and with `dep` for a
+            // dependency.
             Some(process) => ["dep", "mod"].iter().find_map(|kind| {
                 process.find_in_program(b'\n', &format!("{kind}\tgithub.com/caddyserver/caddy/v2\tv"))
             }),
@@ -129,7 +137,7 @@ impl WebServer for CaddyServer {
 
     fn flaws(&self, site: &ServedName<'_>) -> Option<Vec<Flaw>> {
         let mut blocks = Vec::from_iter(self.tree.block.iter().filter(|one| !one.block.is_empty()));
-        // A Caddyfile with one site needs no braces.
+        // A Caddyfile with one site needs no braces, so the whole file may be the site's block.
         blocks.push(&self.tree);
         let blocks = blocks_with_line(site, blocks);
         if blocks.is_empty() {
@@ -166,20 +174,25 @@ impl WebServer for CaddyServer {
     }
 
     fn warnings(&self, _: &WebSurvey) -> Vec<String> {
+        // A renewal has the source `OTHER` if Caddy's HTTP challenge is turned off, which leaves only TLS-ALPN.
         let uses_only_tls = self.renewals().iter().any(|renewal| renewal.source == Renewal::OTHER);
         let warning = "Caddy gets its certificates with TLS-ALPN, which no server can pass on. Most renewals will fail \
                        unless you remove `disable_http_challenge`.";
         if uses_only_tls { vec![warning.into()] } else { Vec::new() }
     }
 
+    /// With picored's line, the relay is in the site's HTTPS block, so a challenge first gets Caddy's redirect to
+    /// HTTPS.
     fn relays_behind_redirect(&self) -> bool {
         self.includes(LINE)
     }
 }
 
-/// The flaws of one site's block.
+/// The flaws of one site's block. Each row of the table has a flaw, and the condition under which the block has it.
 fn flaws(site: &Directive, plan: &HandOverPlan) -> Vec<Flaw> {
     let peers = Vec::from_iter(plan.peers.iter().map(|peer| peer.addr));
+    // For each application, whether it would see the visitor's address after a hand-over, or that of the sending
+    // server.
     let seen_addresses = addresses::seen_addresses(site);
     let mut above_line = site.block.iter().take_while(|one| !one.mentions(LINE));
 

@@ -16,29 +16,33 @@ use crate::tools::web::render::hand_over::{
 use crate::tools::web::render::relay::RelayInput;
 use crate::tools::web::render::template::{Templates, indented, only_if, rows, templates};
 
-/// The plan's key for [`CaddySettings`].
+/// The key under which `plan.json` stores [`CaddySettings`].
 pub const KEY: &str = "caddy";
 const TEMPLATES: Templates = templates! {
     "caddy-ask.conf" "caddy-errors.conf" "caddy-pass.conf" "caddy-proxy.conf" "caddy-read-only.conf" "caddy-refuse.conf"
     "caddy-relay-site.conf" "caddy-relay-step.conf" "caddy-relay.conf" "caddy-requests.conf" "caddy-single-headers.conf"
     "caddy-visitor.conf" "caddy-write.conf" "caddy.conf"
 };
-/// The most names with which connections are kept. Caddy needs rules for each name to do so, and every site gets all of
-/// those rules.
+/// The most host names for which connections to the peers are kept open. With more names, none are kept. Each name
+/// needs rules of its own for that, and every site that imports picored's file gets the rules of all names.
 const KEPT_NAMES_MAX: usize = 2;
 
+/// The facts about the operator's Caddy that picored's files depend on.
 #[derive(Default, Serialize, Deserialize)]
 pub struct CaddySettings {
+    /// Caddy's version, such as `[2, 7, 6]`. It is empty if it is unknown.
     pub version: Vec<u32>,
     /// The response headers that the operator's Caddyfile sets. After a hand-over, both servers would set them, so that the
     /// visitor would get them twice.
     pub headers: BTreeSet<String>,
 }
 
+/// Renders the file for an operator who wants only the relay.
 pub fn relay_alone(relay: &RelayInput) -> Rendered {
     vec![("Caddyfile", TEMPLATES.file("caddy-relay-site.conf", &relay.values(json!({ "port": 443 }))))]
 }
 
+/// Renders the file that picored's line imports, and the files that this imports in turn.
 pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
     let settings: CaddySettings = input.own.plan.copied.get(KEY).unwrap_or_default();
     let values = values(input, &settings);
@@ -50,20 +54,25 @@ pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
     files
 }
 
+/// The values for Caddy's templates.
 fn values(input: &HandOverInput<'_>, settings: &CaddySettings) -> Value {
     let HandOverInput { own, relay, .. } = *input;
     let relay_values = relay.values(json!({ "port": input.port() }));
     let relay_text = indented(&TEMPLATES.render("caddy-relay.conf", &relay_values), "\t\t");
+    // `own_paths` is a pattern for the paths that picored answers, before the site's redirects and passwords apply. It
+    // includes a CA's challenges if picored's line brings the relay.
     let tokens = if relay.is_in_line { "|[.]well-known/acme-challenge/[A-Za-z0-9_-]+$" } else { "" };
 
     let kept_sites = own.plan.sites.iter().filter(|site| keeps_connections(site));
     let names = Vec::from_iter(kept_sites.flat_map(|site| site.names.clone()));
+    // The rules that keep a response header from being sent twice, once by each server.
     let single = TEMPLATES
         .render("caddy-single-headers.conf", &json!({ "headers": rows("header", &settings.headers) }));
 
     input.values(json!({
         "relays": rows("relay", relay.is_in_line.then_some(relay_text.trim())),
         "own_paths": format!("[.]picored-web/{tokens}"),
+        // `only_if` makes a value with which a template keeps or drops some lines.
         "private_ca": only_if(own.trust.private().is_some()),
         "caddy_2_10": only_if(settings.version >= vec![2, 10]),
         "transports": transports(if names.len() <= KEPT_NAMES_MAX { &names } else { &[] }),
@@ -73,9 +82,11 @@ fn values(input: &HandOverInput<'_>, settings: &CaddySettings) -> Value {
     }))
 }
 
-/// The lines of a `map` from each name of a site with read-only standbys to the site's first name. The read-only mark is a
-/// file with that name. Caddy's `{host}` would not always find it, because it is as the visitor has written it: in any
-/// letter case, and perhaps with a final dot.
+/// The lines of a Caddy `map` that turns a request's host into the first name of its site. Only the sites with
+/// read-only standbys are listed.
+///
+/// The mark that makes a site refuse writes is a file with that name. Caddy's `{host}` would not always match it,
+/// because the visitor may write the host in any letter case, and with a final dot.
 fn spellings(sites: &[SharedSite]) -> String {
     let line = |site: &SharedSite| {
         Some(format!("~(?i)^({})[.]?$ {}", one_of(site.all_names()), site.names.first()?))
@@ -83,7 +94,8 @@ fn spellings(sites: &[SharedSite]) -> String {
     Vec::from_iter(sites.iter().filter(|site| site.only_writer.is_some()).filter_map(line)).join("\n\t")
 }
 
-/// Rewrites an import's arguments to the spelling that Caddy had before 2.7, if it is that old.
+/// Adapts a rendered file to a Caddy before 2.7, which writes an import's arguments as `{args.0}` instead of
+/// `{args[0]}`.
 fn for_version(mut text: String, version: &[u32]) -> String {
     if version < &[2, 7][..] {
         for digit in 0..10 {
@@ -93,7 +105,12 @@ fn for_version(mut text: String, version: &[u32]) -> String {
     text
 }
 
-/// The template's rows for the transports: one for each name, which keeps its connections, and one for all other requests.
+/// The template's rows for the transports. Each of the `names` gets one that keeps its connections. A last one, `new`,
+/// makes a new connection for each request, and takes all that is left.
+///
+/// Two values of a row are Caddy matchers. `requests` selects the visitors' requests that use the transport. Only GET
+/// and HEAD use a kept connection, because they can be repeated. `names` selects the hosts for which it asks a peer
+/// whether that is ready.
 fn transports(names: &[String]) -> Vec<Value> {
     let mut transports = Vec::new();
     for name in names {

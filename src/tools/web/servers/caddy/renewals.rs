@@ -17,6 +17,8 @@ pub fn find(caddy: &WebInstance, tree: &Directive) -> Vec<Renewal> {
     if caddy.process.is_none() || uses_dns_challenge(caddy) {
         return Vec::new();
     }
+    // Without the HTTP challenge, Caddy uses TLS-ALPN, which cannot be relayed (`OTHER`). Otherwise it answers at port
+    // 80 itself.
     let source = if tree.has("disable_http_challenge") { Renewal::OTHER } else { Renewal::AT_PORT_80 };
     certificate_names(caddy).iter().map(|name| Renewal::new("Caddy", name, source)).collect()
 }
@@ -28,6 +30,7 @@ fn uses_dns_challenge(caddy: &WebInstance) -> bool {
     saved.is_some_and(|saved| saved.contains(r#""dns":{"#))
 }
 
+/// The host names for which Caddy has stored a certificate from a public CA.
 fn certificate_names(caddy: &WebInstance) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for folder in own_folders(caddy, "XDG_DATA_HOME", ".local/share") {
@@ -43,8 +46,8 @@ fn public_name(folder: &Path) -> Option<&str> {
     if issuer == "local" { None } else { folder.file_name()?.to_str() }
 }
 
-/// The folders in which Caddy may keep its own files, by the XDG specification: below the one in `variable`, or in a
-/// home folder.
+/// The folders in which Caddy may keep its own files, by the XDG specification. The first is `$VARIABLE/caddy`, if
+/// Caddy has that variable. The others are `HOME/BELOW_HOME/caddy`, for each home folder that Caddy may have.
 fn own_folders(caddy: &WebInstance, variable: &str, below_home: &str) -> Vec<PathBuf> {
     let mut homes = Vec::from_iter(path_in_variable(caddy, "HOME"));
     homes.push("/var/lib/caddy".into());

@@ -13,20 +13,23 @@ use super::adapter::ServedName;
 use super::reading::ConfigReading;
 use super::traces::LINE;
 
+/// One directive, with all that is in its block.
 #[derive(Clone, Debug, Default)]
 pub struct Directive {
     /// The directive's name and arguments as they are written, with any quotes.
     pub words: Vec<String>,
     /// The directives between its braces.
     pub block: Vec<Directive>,
-    /// The start of the block in its file. It is set only for a `server` block on the host.
+    /// Where the block begins in its file, so that picored's line can be inserted there. It is set only for a `server`
+    /// block of an nginx on the host.
     pub start: Option<BlockStart>,
-    /// In a Caddyfile, the line on which its words end.
+    /// In a Caddyfile, the line that has the directive's last word or its opening brace. Always `None` for nginx.
     pub line: Option<FileLine>,
     /// In a Caddyfile, the line of its closing brace. `None` if it has no braces.
     pub last_line: Option<FileLine>,
 }
 
+/// One line of a configuration file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileLine {
     pub file: Rc<Path>,
@@ -42,6 +45,7 @@ pub struct BlockStart {
     pub bytes_left: usize,
 }
 
+/// The language of a configuration.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Syntax {
     Nginx,
@@ -55,7 +59,8 @@ impl Directive {
         Self { block: reader::read(reading, path, syntax), ..Self::default() }
     }
 
-    /// The word at this position, without quotes. It is empty past the last word.
+    /// The word at this position, without quotes. Position 0 is the directive's name. The result is empty past the last
+    /// word.
     pub fn word(&self, position: usize) -> &str {
         self.words.get(position).map_or("", |word| word.trim_matches(['"', '\'']))
     }
@@ -91,8 +96,10 @@ impl Directive {
     }
 }
 
-/// The blocks that have this name and picored's line. If a request has shown that the line is in effect, and none of
-/// the name's own blocks has it, any block with the line may serve the name.
+/// The blocks that serve the host name `site.name`, and that have picored's line.
+///
+/// A request may have shown that the line is in effect (`site.has_line`) although none of the name's own blocks has it.
+/// Another block must serve the name then, so the result is all blocks with the line.
 pub fn blocks_with_line<'a>(site: &ServedName<'_>, all: Vec<&'a Directive>) -> Vec<&'a Directive> {
     let mut blocks = blocks_named(site.name, all.clone());
     blocks.retain(|block| block.block.iter().any(|one| one.mentions(LINE)));
@@ -103,7 +110,7 @@ pub fn blocks_with_line<'a>(site: &ServedName<'_>, all: Vec<&'a Directive>) -> V
     blocks
 }
 
-/// The blocks that may serve the name: those that have it, or all if none has it.
+/// The blocks that may serve the host name: those that list it, or all blocks if none lists it.
 pub fn blocks_named<'a>(name: &str, mut blocks: Vec<&'a Directive>) -> Vec<&'a Directive> {
     if blocks.iter().any(|block| has_name(block, name)) {
         blocks.retain(|block| has_name(block, name));

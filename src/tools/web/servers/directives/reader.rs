@@ -16,13 +16,16 @@ const DEPTH_MAX: usize = 24;
 /// The most directives that are read. Snippets that import each other can double their number with each line.
 const DIRECTIVES_MAX: usize = 500_000;
 
+/// The state of reading one configuration.
 struct DirectiveReader<'a> {
     syntax: Syntax,
+    /// Reads the files, and records whether a part of the configuration stays unknown.
     reading: &'a mut ConfigReading,
     /// The folder of the main file, where nginx begins all relative paths. Caddy begins them at the importing file instead.
     folder: PathBuf,
     /// The files that are being read, each with its current line. This stops a file from including itself.
     open_files: Vec<FileLine>,
+    /// The number of directives that were read so far.
     directive_count: usize,
     /// The snippets that a Caddyfile has defined so far.
     snippets: Vec<Directive>,
@@ -56,7 +59,7 @@ impl DirectiveReader<'_> {
         directives
     }
 
-    /// Reads directives up to the closing brace or the end of the file.
+    /// Reads directives from the `text` of the file at `path`, up to the closing brace or the end of the file.
     fn block(&mut self, path: &Path, text: &mut Peekable<Chars<'_>>, depth: usize) -> Vec<Directive> {
         let mut block = Vec::new();
         let mut current = Directive::default();
@@ -73,6 +76,8 @@ impl DirectiveReader<'_> {
             match &*token {
                 "}" => break,
                 "{" => {
+                    // Note where a `server` block begins, so that picored's line can be inserted there. picored edits
+                    // no file of a container.
                     if current.word(0) == "server" && !self.reading.place.is_container() {
                         let bytes_left = text.clone().map(char::len_utf8).sum();
                         current.start = Some(BlockStart { file: path.into(), bytes_left });
@@ -126,13 +131,14 @@ impl DirectiveReader<'_> {
         }
 
         if let Some(snippet) = self.snippets.iter().find(|snippet| snippet.word(0) == format!("({target})")) {
-            // A snippet in a snippet adds depth, which must stay within the stack.
+            // The snippet's blocks nest below the current depth. The total is limited, because the tree is processed by
+            // recursion.
             if depth + depth_of(snippet) > DEPTH_MAX {
                 self.reading.give_up();
                 return Vec::new();
             }
             self.directive_count += snippet.all().len();
-            // The `import` itself is kept, because its arguments can be rules too.
+            // The `import` itself is kept, because its arguments may contain something that picored searches for.
             return snippet.block.iter().cloned().chain([directive]).collect();
         }
         let included = self.files(&folder.join(target), depth + 1);
@@ -140,7 +146,7 @@ impl DirectiveReader<'_> {
     }
 }
 
-/// The number of levels in a directive, with its own.
+/// How deeply a directive's blocks are nested. It is 1 for a directive without a block.
 fn depth_of(directive: &Directive) -> usize {
     1 + directive.block.iter().map(depth_of).max().unwrap_or_default()
 }

@@ -14,6 +14,7 @@ pub fn next(text: &mut Peekable<Chars<'_>>, syntax: Syntax) -> Option<String> {
         Syntax::Nginx => (";{}", "\"'"),
         Syntax::Caddy => ("\n", "\"`"),
     };
+    // Skip spaces and comments, up to punctuation or the first character of a word.
     let first = loop {
         match text.next()? {
             '#' => while text.next_if(|next| *next != '\n').is_some() {},
@@ -23,10 +24,11 @@ pub fn next(text: &mut Peekable<Chars<'_>>, syntax: Syntax) -> Option<String> {
         }
     };
 
+    // Take the rest of the word. A quoted one ends at its closing quote, and a backslash escapes the next character.
     let is_quoted = quotes.contains(first);
     let mut token = String::from(first);
     while let Some(&next) = text.peek() {
-        // The braces of nginx's `${name}` belong to the word.
+        // The braces of nginx's `${name}` belong to the word. For that reason a `}` never ends a word that has begun.
         let is_variable = next == '}' || (next == '{' && token.ends_with('$'));
         let ends_word = next.is_whitespace() || (punctuation.contains(next) && !is_variable);
         if ends_word && !is_quoted {

@@ -9,9 +9,11 @@ use crate::tools::web::servers::directives::Directive;
 
 /// nginx's default for `open_file_cache_valid`.
 const FILE_CACHE_DEFAULT: Duration = Duration::from_secs(60);
+/// The directives that cache an application's pages.
 const PAGE_CACHES: [&str; 3] = ["fastcgi_cache", "proxy_cache", "uwsgi_cache"];
 
-/// The longest time for which `open_file_cache` lets a worker remember that a file, such as a mark, is there or missing.
+/// The longest time for which `open_file_cache` lets one of nginx's processes remember whether a file exists. A new
+/// mark may go unnoticed for that long.
 pub fn file_cache_time(http: &Directive, servers: &[&Directive]) -> Duration {
     let mut longest = Duration::ZERO;
     for server in servers.iter().filter(|server| is_on(http, server, "open_file_cache")) {

@@ -7,7 +7,8 @@ use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenge
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::servers::directives::Directive;
 
-/// Adds the ways in which one `server` block answers challenges.
+/// Adds the ways in which one `server` block answers challenges to `challenges`: the folders from which it serves
+/// tokens, and whether it has a rule of its own.
 pub fn add(server: &Directive, challenges: &mut Challenges) {
     for location in server.find("location") {
         let path = trimmed(location.word(location.words.len() - 1));
@@ -22,7 +23,8 @@ pub fn add(server: &Directive, challenges: &mut Challenges) {
     }
 }
 
-/// One renewal for each of the block's names, and each folder from which it serves tokens.
+/// Guesses which certificates are renewed through this block, for an ACME client that picored cannot see. The result
+/// has a renewal for each combination of a host name of the block and a folder from which it serves tokens.
 pub fn renewals(server: &Directive) -> Vec<Renewal> {
     let mut challenges = Challenges::default();
     add(server, &mut challenges);
@@ -38,6 +40,8 @@ pub fn renewals(server: &Directive) -> Vec<Renewal> {
 
 /// The folder from which the location for this URL `path` serves tokens, if it does.
 fn token_folder(server: &Directive, location: &Directive, path: &str) -> Option<String> {
+    // The `root` of the `server` block counts too, but only for a location that is made for the challenges and serves
+    // plain files.
     let mut roots = location.children("root");
     if path.contains(CHALLENGE_WORD) && !has_own_answer(location) {
         roots.extend(server.children("root"));

@@ -1,7 +1,8 @@
 //! Finds the operator's own error pages in nginx's configuration.
 //!
-//! picored's file has an `error_page` that leads to the hand-over, and so hides one like `error_page 502 503 /down.html`. It must
-//! know that page, to show it when no other server answers either.
+//! picored's file has an `error_page` that leads to the hand-over, and so hides an operator's page such as `error_page
+//! 502 503 /down.html`. picored's file must therefore repeat the operator's page, to show it when no other server
+//! answers either.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,8 @@ use super::values::in_effect;
 use crate::tools::web::servers::directives::Directive;
 use crate::tools::web::servers::traces::NAMED_LOCATION;
 
-/// Each target of an `error_page`, with the first names of its server blocks.
+/// The sites that use each error page. A key is the page's target, such as `/down.html`. Its value has the first
+/// `server_name` of each `server` block that uses the page.
 pub type ErrorPages = BTreeMap<String, BTreeSet<String>>;
 
 /// The error pages of all `server` blocks for this status.
@@ -26,7 +28,8 @@ pub fn of_sites(http: &Directive, status: &str) -> ErrorPages {
     pages
 }
 
-/// The words after the statuses, if the directive is an `error_page` for this status that does not lead to picored.
+/// The target of an `error_page`, which is all that follows its statuses. It is `None` unless the directive is an
+/// `error_page` for this status. It is also `None` if the page leads to picored's own location, [`NAMED_LOCATION`].
 pub fn page_for(page: &Directive, status: &str) -> Option<String> {
     let is_meant = page.word(0) == "error_page"
         && statuses(page).contains(&status.into())

@@ -17,7 +17,8 @@ use crate::tools::web::servers::traces::{LINE, NAMED_LOCATION};
 /// The longest acceptable timeout for connecting to the application. Visitors give up after about twice as long.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// The flaws of one `server` block.
+/// The flaws of one `server` block. Each row of the table has a flaw, and the condition under which the block has it.
+/// [`Flaw`] says what each one means.
 pub fn of(http: &Directive, server: &Directive) -> Vec<Flaw> {
     let is_on = |name| is_on(http, server, name);
     let is_unbuffered = |one: &Directive| one.word(0).ends_with("_request_buffering") && one.word(1) == "off";
@@ -46,6 +47,7 @@ pub fn with_line(http: &Directive, server: &Directive) -> impl Iterator<Item = F
 
 /// Whether a location waits long for a connection to its application.
 pub fn connects_slowly(http: &Directive, server: &Directive) -> bool {
+    // The protocols for which the operator has no timeout, so that picored's file sets a short one.
     let shortened = unset_timeouts(http);
     for protocol in PROTOCOLS {
         let (pass, timeout) = (format!("{protocol}_pass"), format!("{protocol}_connect_timeout"));
@@ -53,6 +55,7 @@ pub fn connects_slowly(http: &Directive, server: &Directive) -> bool {
             if location.children(&pass).is_empty() {
                 continue;
             }
+            // The location's own timeout comes first, and then that of `server` or `http`.
             let is_slow =
                 match [location.children(&timeout), in_effect(http, server, &timeout)].concat().first() {
                     Some(setting) => time(setting.word(1)).is_some_and(|time| time > CONNECT_TIME_MAX),
@@ -67,13 +70,15 @@ pub fn connects_slowly(http: &Directive, server: &Directive) -> bool {
     false
 }
 
-/// Whether the block inherits error pages from `http`. It would lose them, because picored's file has an `error_page`.
+/// Whether the block inherits error pages from `http`. It would lose them with picored's line, which gives the block an
+/// `error_page` of its own. A page for 502 alone does not count, because picored's file repeats that one.
 pub fn inherits_error_pages(http: &Directive, server: &Directive) -> bool {
     server.children("error_page").is_empty()
         && http.children("error_page").iter().any(|page| statuses(page) != ["502"])
 }
 
 /// Whether a location with an application has error pages of its own, and so does not inherit picored's page for 502.
+/// That does no harm if the location's own page for 502 leads to picored's [`NAMED_LOCATION`].
 fn hides_our_page(location: &Directive) -> bool {
     let pages = location.children("error_page");
     let for_502 = pages.iter().find(|page| statuses(page).contains(&"502".into()));
@@ -87,17 +92,19 @@ fn is_front_controller(page: &Directive) -> bool {
     statuses.iter().any(|status| status.starts_with('4')) && page.word(1 + statuses.len()) == "="
 }
 
-/// Whether a rule uses the connection's address, which is a server's after a hand-over. The address is followed through the
-/// variables of `map` and `geo`, which all sites share.
+/// Whether a rule uses the connection's address, `$realip_remote_addr`. After a hand-over, that is the sending server's
+/// and not the visitor's. A variable that a `map` or `geo` table derives from that address counts too.
 fn uses_connection(http: &Directive, server: &Directive) -> bool {
     let mut tables = [http.children("map"), http.children("geo")].concat();
     let mut variables = vec!["realip_remote_addr"];
-    // A table that uses one of the variables adds its own result, which is its last word, to them.
+    // If a table uses one of the variables, the variable that it sets joins the list. That variable is the table's last
+    // word.
     while let Some(position) = tables.iter().position(|table| uses(table, &variables)) {
         let table = tables.remove(position);
         variables.push(table.word(table.words.len() - 1).trim_start_matches('$'));
     }
 
+    // The block also inherits the simple directives of `http`.
     let inherited = http.block.iter().filter(|one| one.block.is_empty());
     inherited.chain([server]).any(|one| uses(one, &variables))
 }
@@ -112,6 +119,7 @@ fn uses(block: &Directive, variables: &[&str]) -> bool {
     references.any(|text| variables.contains(&leading_name(text.trim_start_matches('{'))))
 }
 
+/// The variable name at the start of the text.
 fn leading_name(text: &str) -> &str {
     text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').next().unwrap_or_default()
 }

@@ -8,21 +8,27 @@ use std::path::PathBuf;
 use crate::tools::web::servers::adapter::{LineRemoval, SiteEdit};
 use crate::tools::web::servers::traces::{NAMED_LOCATION, Traces, has_line};
 
+/// The files that picored's line may include: the one for the hand-over, and the one for the relay alone.
 const INCLUDED_FILES: [&str; 2] = ["/etc/picored-web/nginx.conf", "/etc/picored-acme/nginx.conf"];
 
-/// Whether a directive is to go, given its words without quotes.
+/// Decides whether a directive is to be removed, given its words without quotes.
 type IsUnwanted = fn(&[&str]) -> bool;
 
-/// The changes that take picored's line out, or `None` if there are none. `traces` lists the files that mention picored.
+/// The changes that take picored's line out, or `None` if there are none. `traces` lists the files that mention
+/// picored.
 ///
-/// The first pass removes only the line. If a line is written in an unknown form, it stays, and still needs the error pages
-/// and the files that go with it. So those are removed, in a second pass, only if no line is left.
+/// It first tries to remove only the lines. A line that is written in an unknown form stays. The operator's error pages
+/// that lead to picored, and the files that picored has added, are then still needed. So those are removed only if no
+/// line is left.
 pub fn of(traces: &Traces, web_server: &str) -> Option<LineRemoval> {
     let with_line = real_paths(&traces.with_line);
     let mut edits = edit_all(&with_line, is_line, web_server);
     let mut deletions = Vec::new();
 
-    if edits.len() == with_line.len() && edits.iter().all(|edit| !has_line(&edit.after)) {
+    let is_every_line_gone =
+        edits.len() == with_line.len() && edits.iter().all(|edit| !has_line(&edit.after));
+    if is_every_line_gone {
+        // Start again, and also edit the files that have an error page which leads to picored.
         let paths = &with_line | &real_paths(&traces.with_named_location);
         edits = edit_all(&paths, is_line_or_needs_it, web_server);
         deletions.extend(traces.written.iter().cloned());
@@ -38,6 +44,7 @@ fn real_paths(paths: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf> {
     paths.iter().map(|path| path.canonicalize().unwrap_or_default()).collect()
 }
 
+/// Whether a directive is picored's line.
 fn is_line(words: &[&str]) -> bool {
     matches!(words, ["include", file] if INCLUDED_FILES.contains(file))
 }
@@ -52,6 +59,7 @@ fn edit_all(paths: &BTreeSet<PathBuf>, is_unwanted: IsUnwanted, web_server: &str
     paths.iter().filter_map(|path| edit(path.clone(), is_unwanted, web_server)).collect()
 }
 
+/// Removes the unwanted directives from one file's text. `None` if the file cannot be read, or has none of them.
 fn edit(path: PathBuf, is_unwanted: IsUnwanted, web_server: &str) -> Option<SiteEdit> {
     let before = fs::read_to_string(&path).ok()?;
     let (mut after, mut diff) = (String::new(), String::new());
@@ -70,7 +78,8 @@ fn edit(path: PathBuf, is_unwanted: IsUnwanted, web_server: &str) -> Option<Site
     Some(SiteEdit { web_server: web_server.into(), path, before, after, diff, obstacle: None })
 }
 
-/// One line without the unwanted directives, and without one space before each. A line that becomes blank is dropped.
+/// One line of a file without the unwanted directives. One space before each goes too, because picored has added that
+/// with its line. A line that becomes blank is dropped.
 fn without(line: &str, is_unwanted: IsUnwanted) -> String {
     let (code, comment) = line.split_at(line.find('#').unwrap_or(line.len()));
     let mut rest = String::new();

@@ -47,13 +47,17 @@ const FILES: [&str; 4] = [
 ];
 /// The folder in which Nginx Proxy Manager writes its sites. It overwrites any edit.
 const MANAGED_SITES: &str = "/data/nginx/proxy_host";
+/// The note for a block with `disable_symlinks`. nginx reaches the marks through symbolic links.
 const HIDES_MARKS: &str =
     "disable_symlinks prevents the hand-over; move it into the locations for static files";
 
+/// The adapter, which finds and reads nginx and renders picored's files for it.
 pub struct Nginx;
 
+/// One nginx whose configuration was read.
 struct NginxServer {
     instance: WebInstance,
+    /// The path of its main configuration file.
     file: PathBuf,
     /// The `http` block of the configuration.
     http: Directive,
@@ -93,6 +97,8 @@ impl Adapter for Nginx {
 /// again.
 fn main_file(instance: &WebInstance) -> PathBuf {
     let words = Vec::from_iter(instance.arguments().join(" ").split(' ').map(String::from));
+    // nginx's option `-c` names the file, and `-p` the folder at which a relative path begins. `front` is nginx's main
+    // process, if that takes the site's connections.
     let prefix = instance.front().zip(option(&words, "-p")).map(|(process, prefix)| process.absolute(prefix));
     let named = option(&words, "-c").map(|file| prefix.clone().unwrap_or("/etc/nginx".into()).join(file));
 
@@ -102,10 +108,12 @@ fn main_file(instance: &WebInstance) -> PathBuf {
 }
 
 impl NginxServer {
+    /// All `server` blocks.
     fn servers(&self) -> Vec<&Directive> {
         self.http.children("server")
     }
 
+    /// The operator's settings that picored's files must repeat or take into account.
     fn settings(&self) -> NginxSettings {
         NginxSettings::of(&self.http, self.instance.place.is_container())
     }
@@ -220,17 +228,19 @@ impl WebServer for NginxServer {
         aliased.filter_map(|location| location.words.last().cloned()).collect()
     }
 
-    /// Looks only at the `server` blocks with picored's line, so that another customer's folder cannot answer for our site.
+    /// Looks only at the `server` blocks with picored's line. Another block may belong to another customer, who could
+    /// then get a certificate for our site by putting a token into his own folder.
     fn add_challenges(&self, challenges: &mut Challenges) {
         for server in self.servers() {
+            // That is the beginning of both the hand-over's folder and the relay's.
             if server.block.iter().any(|one| one.mentions("/etc/picored-")) {
                 challenges::add(server, challenges);
             }
         }
     }
 
-    /// Infers the renewals in a container from nginx's webroots. The ACME client itself cannot be seen, because it runs in
-    /// another container, and only now and then.
+    /// For an nginx in a container, infers the renewals from the folders from which it serves a CA's tokens. The ACME
+    /// client itself cannot be seen, because it runs in another container, and only now and then.
     fn renewals(&self) -> Vec<Renewal> {
         if !self.instance.place.is_container() || self.is_managed() {
             return Vec::new();

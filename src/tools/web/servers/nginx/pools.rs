@@ -8,13 +8,19 @@ use std::path::{Path, PathBuf};
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::servers::directives::Directive;
 
-/// The path for that file. `folder` has nginx's main file. `None` unless nginx has picored's line, and lacks the pools.
+/// The path for the file with the pools. `folder` is the one that has nginx's main file.
+///
+/// It is `None` if nginx lacks picored's line, if it has the pools already, or if the `http` block includes no suitable
+/// folder.
 pub fn pools_file(http: &Directive, folder: &Path) -> Option<PathBuf> {
     let includes = http.children("include");
-    if !http.has(FOLDER) || includes.iter().any(|one| one.mentions(FOLDER)) {
+    let has_line = http.has(FOLDER);
+    let has_pools = includes.iter().any(|one| one.mentions(FOLDER));
+    if !has_line || has_pools {
         return None;
     }
 
+    // Look for an include such as `conf.d/*.conf` or `conf.d/*`, whose folder's name ends in `.d`.
     let patterns = includes.iter().map(|one| one.word(1).trim_end_matches(".conf"));
     let included =
         patterns.filter_map(|pattern| pattern.strip_suffix("/*")).find(|name| name.ends_with(".d"))?;

@@ -1,4 +1,5 @@
-//! Tests and reloads nginx.
+//! Tests and reloads nginx. It also writes the file that includes the *pools*, the connections to the other servers
+//! that nginx keeps open for the hand-over.
 
 use core::time::Duration;
 use std::fs;
@@ -13,11 +14,13 @@ use crate::tools::web::servers::traces::HEADING;
 
 /// The longest wait for a reload, in which nginx may have to resolve the names of its upstreams.
 const RELOAD_TIME_MAX: Duration = Duration::from_secs(15);
+/// The pause between two looks at nginx's workers.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The line that includes the pools of connections. With the star, nginx also starts without picored's files.
+/// The line that includes the pools. It has a wildcard, so that nginx also starts if picored's file is missing.
 const POOLS_LINE: &str = "include /etc/picored-web/nginx-http*.conf;";
 
-/// Runs `nginx -t`. That is possible only on the host, because picored runs no program of a container.
+/// Runs `nginx -t` on the main configuration `file`. That is possible only on the host, because picored runs no program
+/// of a container.
 pub fn test(instance: &WebInstance, file: &Path) -> Result<String, String> {
     if !can_test(instance) {
         return Err("no nginx of this machine is running".into());
@@ -25,11 +28,15 @@ pub fn test(instance: &WebInstance, file: &Path) -> Result<String, String> {
     run(&["nginx", "-c", &file.to_string_lossy(), "-q", "-t"])
 }
 
+/// Whether nginx is running on the host, and its program is on the PATH.
 fn can_test(instance: &WebInstance) -> bool {
     !instance.place.is_container() && instance.process.is_some() && run(&["nginx", "-v"]).is_ok()
 }
 
+/// Reloads nginx with its own program, after a test. If that program cannot be run, as with a container, it signals the
+/// master process instead.
 pub fn reload(instance: &WebInstance, file: &Path) -> Result<(), String> {
+    // `front` is the master process, if this nginx takes the site's connections.
     match instance.front() {
         Some(master) if !can_test(instance) => reload_by_signal(master),
         _ => {
@@ -63,8 +70,8 @@ fn workers(master: &Process) -> Vec<Process> {
     children
 }
 
-/// Writes the `file` that includes the pools. If nginx refuses the line, it stays as a comment, so that it is not tried
-/// again.
+/// Writes the `file` that includes the pools, and tests the configuration. If nginx refuses it, the line in the file is
+/// turned into a comment. The file itself stays, because a later set-up tries again only if it is missing.
 pub fn add_pools(instance: &WebInstance, main_file: &Path, file: &Path) -> Result<(), String> {
     let write = |line: &str| {
         let text = format!("{HEADING}, to keep connections to the other servers.\n{line}\n");

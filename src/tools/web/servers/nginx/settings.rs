@@ -13,10 +13,11 @@ use super::error_pages::{self, ErrorPages};
 use super::values::bytes;
 use crate::tools::web::servers::directives::Directive;
 
-/// The plan's key for [`NginxSettings`].
+/// The key under which `plan.json` stores [`NginxSettings`].
 pub const KEY: &str = "nginx";
 /// The protocols in which nginx talks to applications. Each has the directives `_pass` and `_connect_timeout`.
 pub const PROTOCOLS: [&str; 5] = ["proxy", "fastcgi", "uwsgi", "scgi", "grpc"];
+/// nginx's default for `client_max_body_size`, in bytes.
 const BODY_DEFAULT: u64 = 1 << 20;
 /// The directives that must not apply twice, each with the directive that turns it off in a location. A reset is written
 /// only if the operator uses the directive, because nginx may otherwise lack the module.
@@ -31,10 +32,11 @@ const RESETS: [(&str, &str); 8] = [
     ("add_after_body", "add_after_body ''"),
 ];
 
+/// The settings that were found in the operator's configuration.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NginxSettings {
-    /// `set_real_ip_from` in the `http` block.
+    /// The networks of the proxies that may name a visitor's address: each `set_real_ip_from` in the `http` block.
     pub trusted: BTreeSet<String>,
     /// The headers from which nginx may take a visitor's address: each `real_ip_header`, and the default.
     pub address_headers: BTreeSet<String>,
@@ -47,22 +49,25 @@ pub struct NginxSettings {
     /// An upper limit for how many of `$1` to `$9` come from a `server_name`. picored's regular expressions would clear
     /// those, so its file saves and restores them.
     pub captures: usize,
-    /// Set if a `listen` names an IPv4 address or a host.
+    /// Set if a `listen` names an IPv4 address or a host. nginx may then have other sites at each of its addresses.
     pub has_bound_listener: bool,
-    /// The settings about timeouts, which only a container needs. There, a stopped application does not refuse connections,
-    /// because its address vanishes.
+    /// The settings about timeouts. `None` unless nginx runs in a container. There, a stopped application's address
+    /// vanishes, so a connection to it times out instead of being refused.
     pub timeouts: Option<Timeouts>,
 }
 
+/// What picored's file needs to hand a request over after a timeout.
 #[derive(PartialEq, Serialize, Deserialize)]
 pub struct Timeouts {
-    /// The protocols in use that have no connect timeout. picored sets only these, because nginx would refuse a second one.
+    /// The protocols in use for which the operator has no connect timeout. picored's file sets one only for these,
+    /// because nginx refuses a duplicate.
     pub unset: Vec<String>,
     /// The sites' own error pages for status 504.
     pub pages: ErrorPages,
 }
 
 impl NginxSettings {
+    /// Collects the settings from nginx's `http` block.
     pub fn of(http: &Directive, is_in_container: bool) -> Self {
         let mut address_headers = first_arguments(http.find("real_ip_header"));
         address_headers.insert("x-real-ip".into());
@@ -87,6 +92,7 @@ fn first_arguments(directives: Vec<&Directive>) -> BTreeSet<String> {
     directives.iter().map(|directive| directive.word(1).to_lowercase()).collect()
 }
 
+/// See [`NginxSettings::body_max`]. The result is never below nginx's default, unless it is 0.
 fn body_max(http: &Directive) -> u64 {
     let sizes = first_arguments(http.find("client_max_body_size"));
     let limits = Vec::from_iter(sizes.iter().filter_map(|size| bytes(size)));
@@ -99,6 +105,7 @@ pub fn unset_timeouts(http: &Directive) -> Vec<String> {
     unset.map(String::from).collect()
 }
 
+/// Whether the protocol is in use, and neither `http` nor any `server` block sets its connect timeout.
 fn lacks_timeout(http: &Directive, protocol: &str) -> bool {
     let is_used = !http.find(&format!("{protocol}_pass")).is_empty();
     let name = format!("{protocol}_connect_timeout");
@@ -106,13 +113,14 @@ fn lacks_timeout(http: &Directive, protocol: &str) -> bool {
     is_used && blocks.all(|block| block.children(&name).is_empty())
 }
 
-/// Whether the argument of a `listen` names an IPv4 address or a host.
+/// Whether the argument of a `listen` names an IPv4 address or a host. A bare port, a wildcard, an IPv6 address and a
+/// Unix socket do not count.
 fn is_bound(listen: &str) -> bool {
     listen.parse::<u16>().is_err()
         && !["*", "0.0.0.0", "[", "unix:"].iter().any(|start| listen.starts_with(start))
 }
 
-/// An upper limit for the groups in a `server_name`.
+/// An upper limit for the groups in the regular expressions of a `server_name`. nginx has only `$1` to `$9`.
 fn captures(names: &Directive) -> usize {
     names.words.iter().map(|name| name.matches('(').count().min(9)).max().unwrap_or_default()
 }

@@ -8,27 +8,32 @@ use super::flaws::inherits_error_pages;
 use crate::tools::web::servers::adapter::{SiteEdit, WebInstance};
 use crate::tools::web::servers::directives::{BlockStart, Directive};
 
+/// picored's line.
 const LINE: &str = "include /etc/picored-web/nginx.conf;";
 /// How many lines a diff shows after the new one.
 const CONTEXT: usize = 2;
 
+/// The reason not to add the line to a block that inherits error pages from `http`.
 const HIDES_PAGES: &str = "picored's line would hide the error_page of nginx's http block. Repeat that in the site's server blocks.";
 
 /// Where and how picored's line goes into a block.
 struct Insertion {
     /// The number of bytes between the opening brace and the new text.
     offset: usize,
+    /// The text to insert.
     text: String,
 }
 
-/// The edits that add picored's line to the blocks for these names. A file that is not UTF-8 is left out, because the
-/// positions in it are unreliable.
+/// The edits that add picored's line to the blocks for these host names, one for each file. A file that is not UTF-8 is
+/// left out, because the positions in it are unreliable.
 pub fn all(http: &Directive, names: &[&str], instance: &WebInstance) -> Vec<SiteEdit> {
     let mut blocks = lacking_line(http, names);
     blocks.retain(|block| gets_visitors(block, instance));
     let hides_pages = blocks.iter().any(|block| inherits_error_pages(http, block));
     let obstacle = if hides_pages { Some(HIDES_PAGES) } else { None };
 
+    // Group the blocks by their file. A block's position is the number of bytes between its opening brace and the
+    // file's end.
     let mut starts: BTreeMap<PathBuf, Vec<usize>> = BTreeMap::new();
     for BlockStart { file, bytes_left } in blocks.iter().filter_map(|block| block.start.as_ref()) {
         starts.entry(file.canonicalize().unwrap_or_default()).or_default().push(*bytes_left);
@@ -37,12 +42,14 @@ pub fn all(http: &Directive, names: &[&str], instance: &WebInstance) -> Vec<Site
     edits.map(|edit| SiteEdit { web_server: instance.name.clone(), obstacle, ..edit }).collect()
 }
 
+/// The `server` blocks that have one of the host names, and include no file of picored's.
 fn lacking_line<'a>(http: &'a Directive, names: &[&str]) -> Vec<&'a Directive> {
     let mut servers = http.children("server");
     servers.retain(|server| has_any_name(server, names) && !server.has("/etc/picored-"));
     servers
 }
 
+/// Whether the block's `server_name` has one of the host names.
 fn has_any_name(server: &Directive, names: &[&str]) -> bool {
     let words = server.children("server_name").into_iter().flat_map(|list| &list.words[1..]);
     words
@@ -50,8 +57,11 @@ fn has_any_name(server: &Directive, names: &[&str]) -> bool {
         .any(|word| names.contains(&&*word))
 }
 
-/// Whether visitors arrive at this block directly. A control panel's block for port 443 may pass each request to an inner
-/// block, which must not get the line: it would take a peer's request for a forged one.
+/// Whether visitors arrive at this block directly.
+///
+/// With a hosting control panel, the block for port 443 may pass each request on to an inner block. The inner block
+/// must not get the line. A request that another server has handed over would reach it from this machine, and be
+/// refused as forged.
 fn gets_visitors(server: &Directive, instance: &WebInstance) -> bool {
     let listens = server.children("listen");
     listens.is_empty() || listens.iter().any(|listen| is_for_visitors(listen, instance))
@@ -63,20 +73,25 @@ fn is_for_visitors(listen: &Directive, instance: &WebInstance) -> bool {
     let port = socket.rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or(80);
     let is_local = ["127.", "localhost", "[::1]", "unix:"].iter().any(|start| socket.starts_with(start));
 
-    // A tunnel on this machine brings visitors to a local address, and a container may have any port for HTTP.
-    port == 443 || Some(port) == instance.port || (!is_local && (port == 80 || instance.place.is_container()))
+    // The site's own port counts even at a local address, because a tunnel on this machine brings visitors there.
+    let is_sites_port = port == 443 || Some(port) == instance.port;
+    // In a container, plain HTTP may have any port.
+    let may_be_plain_http = port == 80 || instance.place.is_container();
+    is_sites_port || (may_be_plain_http && !is_local)
 }
 
 /// Adds the line to one file. `bytes_left` has the start of each block, counted from the file's end.
 fn edit(path: PathBuf, mut bytes_left: Vec<usize>) -> Option<SiteEdit> {
     let before = fs::read_to_string(&path).ok()?;
-    // A file may be included twice.
+    // Put the blocks into the order of the file. A block is listed twice if its file is included twice.
     bytes_left.sort_by(|a, b| b.cmp(a));
     bytes_left.dedup();
 
+    // `copied` is the number of bytes of `before` that are in `after` already.
     let (mut after, mut diff, mut copied) = (String::new(), String::new(), 0);
     for left in bytes_left {
         let (head, rest) = before.split_at_checked(before.len().checked_sub(left)?)?;
+        // The position must follow an opening brace. Otherwise the file is not as it was when it was parsed.
         if !head.ends_with('{') {
             return None;
         }
@@ -99,6 +114,7 @@ fn edit(path: PathBuf, mut bytes_left: Vec<usize>) -> Option<SiteEdit> {
 fn insertion(block: &str) -> Insertion {
     let mut lines = block.split_inclusive('\n');
     let first = lines.next().unwrap_or_default();
+    // If a directive follows the brace on the same line, picored's line goes there too.
     if !first.trim().is_empty() && !first.trim().starts_with('#') {
         return Insertion { offset: 0, text: format!(" {LINE}") };
     }

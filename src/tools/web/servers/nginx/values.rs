@@ -17,6 +17,7 @@ pub fn in_effect<'a>(http: &'a Directive, server: &'a Directive, name: &str) -> 
 
 /// Parses one of nginx's durations, such as `90` or `1m30s`.
 pub fn time(text: &str) -> Option<Duration> {
+    // Each suffix with its length in seconds. A number without a suffix is in seconds.
     let units = [("s", 1), ("m", 60), ("h", 3_600), ("d", 86_400), ("", 1)];
     let seconds = |part: &str| {
         units.iter().find_map(|(suffix, unit)| {
@@ -26,7 +27,7 @@ pub fn time(text: &str) -> Option<Duration> {
     text.split_inclusive(char::is_alphabetic).map(seconds).sum::<Option<u64>>().map(Duration::from_secs)
 }
 
-/// Parses a size in lower case, such as `8m`.
+/// Parses a size such as `8m` into bytes. The text must be in lower case.
 pub fn bytes(size: &str) -> Option<u64> {
     let units = [("k", 1 << 10), ("m", 1 << 20), ("g", 1 << 30), ("", 1)];
     units.iter().find_map(|(suffix, unit)| size.strip_suffix(suffix)?.parse::<u64>().ok()?.checked_mul(*unit))

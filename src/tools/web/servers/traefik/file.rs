@@ -20,13 +20,16 @@ use crate::tools::web::facts::plan::HandOverPlan;
 use crate::tools::web::marks::{self, NameMarks};
 use crate::tools::web::request::{fetch_at_any_port, request};
 
-/// The time in which Traefik takes at most one change, by default.
+/// Traefik's default pause between two loads of its configuration. A change may wait for that long.
 pub const THROTTLE: Duration = Duration::from_secs(2);
+/// The longest wait for Traefik to load a new text.
 const LOAD_TIME_MAX: Duration = Duration::from_secs(8);
-/// How long a writer waits for another one, which keeps the lock until Traefik has loaded its text.
+/// The longest wait for the folder's lock. Another process that writes the file keeps the lock until Traefik has loaded
+/// its text.
 const LOCK_WAIT_MAX: Duration = LOAD_TIME_MAX.saturating_add(THROTTLE);
+/// The pause between two requests for the revision.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The marks that give the longest file.
+/// The marks that give the longest file: all are set, and the peer's number has more digits than any real one.
 const ALL_MARKS: NameMarks =
     NameMarks { is_read_only: true, is_out: true, passes_writes: true, passes_all: true, peer: Some(100) };
 
@@ -60,7 +63,8 @@ pub fn replace_and_test(plan: &HandOverPlan, own_folder: &str) -> Result<(), Str
 
 /// Checks that the file is up to date, and that Traefik has loaded it. This changes nothing.
 ///
-/// It takes no lock, because it might never get one: while Traefik rejects the file, one writer follows another.
+/// It does not take the lock, which it might never get. While Traefik rejects the file, the daemon keeps starting new
+/// writers, and each holds the lock until it gives up.
 pub fn check(plan: &HandOverPlan, own_folder: &str) -> Result<(), String> {
     let Some(file) = TraefikFile::open(plan, own_folder)? else { return Ok(()) };
     let wanted = file.render();
@@ -75,10 +79,11 @@ pub fn check(plan: &HandOverPlan, own_folder: &str) -> Result<(), String> {
 struct TraefikFile<'a> {
     folder: WatchedFolder,
     plan: &'a HandOverPlan,
-    /// The template's values that the install has stored.
+    /// The template's values that do not depend on the marks. The install has stored them.
     values: Value,
 }
 
+/// A text for the file, and the revision that is written in it.
 struct Content {
     text: String,
     revision: String,
@@ -97,6 +102,7 @@ impl<'a> TraefikFile<'a> {
 
     /// The content that the file should have with the current marks.
     fn render(&self) -> Content {
+        // The revision is a part of the text, so it is the hash of the text with an empty revision.
         let without_revision = self.text_with_current_marks("");
         let revision = format!("{:08x}", Fnv::start().write(without_revision.as_bytes()).hash());
         let mut text = self.text_with_current_marks(&revision);
@@ -108,6 +114,7 @@ impl<'a> TraefikFile<'a> {
         Content { text, revision }
     }
 
+    /// Renders the file for the marks that are set now, with this revision in it.
     fn text_with_current_marks(&self, revision: &str) -> String {
         render::with_marks(self.plan, &self.values, revision, &|site, name| {
             marks::of_name(self.plan, site, name)

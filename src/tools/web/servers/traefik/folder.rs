@@ -14,14 +14,17 @@ use rustix::fs::{FlockOperation, Mode, OFlags, RenameFlags, flock, openat, renam
 
 use crate::tools::host::place::{Place, link_to, open_shared_folder};
 
+/// The name of picored's file.
 pub const FILE_NAME: &str = "picored.yml";
 /// The name of the spare file. Traefik does not read a file with this ending.
 const SPARE_NAME: &str = ".picored.spare";
 const LOCK_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
+/// The open folder that Traefik watches.
 pub struct WatchedFolder {
     /// The path on the host, for messages. All access goes through `handle`.
     path: PathBuf,
+    /// The open folder. `link_to(&handle)` gives a path that leads to it even if it is renamed or replaced.
     handle: File,
 }
 
@@ -31,7 +34,8 @@ impl WatchedFolder {
         Ok(Self { path, handle })
     }
 
-    /// Locks the folder until it is dropped. The wait is limited, because the container could hold the lock.
+    /// Locks the folder against other writers, until this value is dropped. It waits for at most `wait_max`, because a
+    /// process in Traefik's container could hold the lock for ever.
     pub fn lock(&self, wait_max: Duration) -> Result<(), String> {
         let deadline = Instant::now() + wait_max;
         loop {
@@ -48,8 +52,10 @@ impl WatchedFolder {
         format!("{}/{FILE_NAME}", self.path.display())
     }
 
+    /// The text of picored's file, or `None` if it cannot be read.
     pub fn read_file(&self) -> Option<String> {
-        // Taking the folder for a container's root keeps a link from leading out of it.
+        // `Place::Container` resolves all paths as if its folder were `/`. So a link cannot lead out of the watched
+        // folder.
         let root = Place::Container(self.handle.try_clone().ok()?.into());
         root.text(FILE_NAME.as_ref()).ok()
     }
@@ -66,17 +72,19 @@ impl WatchedFolder {
         let _ = fs::remove_file(link_to(&self.handle).join(FILE_NAME));
     }
 
+    /// Writes the text into the spare file, and swaps that with the real one.
     fn exchange_with_spare(&self, text: &str) -> io::Result<()> {
         self.fill_spare(text)?;
         if renameat_with(&self.handle, SPARE_NAME, &self.handle, FILE_NAME, RenameFlags::EXCHANGE).is_err() {
             // There is no file yet, or the file system cannot exchange two.
             renameat(&self.handle, SPARE_NAME, &self.handle, FILE_NAME)?;
         }
-        // This reserves the disk space for the next change.
+        // Filling the spare file again reserves the disk space for the next change.
         let _ = self.fill_spare(text);
         Ok(())
     }
 
+    /// Overwrites the spare file with the text. If it is missing or unsafe, a new one is created.
     fn fill_spare(&self, text: &str) -> io::Result<()> {
         let path = link_to(&self.handle).join(SPARE_NAME);
         let mut file = self.open_spare().or_else(|_| {
@@ -93,6 +101,7 @@ impl WatchedFolder {
     /// Opens the spare file, but only if it is a regular file with one name. The container may have put a link or a device
     /// there.
     fn open_spare(&self) -> io::Result<File> {
+        // O_PATH only locates the file, so that it can be inspected before it is really opened.
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let found = File::from(openat(&self.handle, SPARE_NAME, flags, Mode::empty())?);
         if !found.metadata().is_ok_and(|facts| facts.is_file() && facts.nlink() == 1) {

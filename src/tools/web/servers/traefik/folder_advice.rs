@@ -10,13 +10,17 @@ use super::TraefikServer;
 use crate::tools::host::place::mounts;
 use crate::tools::host::place::process::Process;
 
+/// Traefik's option for the folder that it watches.
 const DIRECTORY_KEY: &str = "providers.file.directory";
+/// The folder to advise, if it is still unused.
 const USUAL_FOLDER: &str = "/etc/traefik/dynamic";
-/// The folder to advise for a container whose `/etc/traefik` is a mount. Docker cannot mount into that if it is read-only.
+/// The folder to advise for a container in which [`USUAL_FOLDER`] exists already, or in which `/etc/traefik` is a
+/// mount. That mount may be read-only, and Docker then cannot create another one inside it.
 const OTHER_FOLDER: &str = "/traefik-dynamic";
 
 /// The files that Traefik reads now, and would lose by the change.
 struct FilesToKeep {
+    /// The file or the folder, as Traefik sees it.
     path: PathBuf,
     /// Why Traefik would lose them, as a sentence without its full stop.
     why: &'static str,
@@ -36,6 +40,7 @@ pub fn missing_options(traefik: &TraefikServer) -> Vec<(String, String)> {
 
 /// The lines that say how to make or mount the folder. There are none if picored can already reach it.
 pub fn steps(traefik: &TraefikServer) -> Vec<String> {
+    // `front` is Traefik's process, if that takes the site's connections.
     let Some(process) = traefik.instance.front() else { return Vec::new() };
     if traefik.options.get(DIRECTORY_KEY).is_some_and(|watched| is_on_host(traefik, watched)) {
         return Vec::new();
@@ -50,6 +55,7 @@ pub fn steps(traefik: &TraefikServer) -> Vec<String> {
     }
 }
 
+/// The advice to mount `folder` from the host, and to copy the present files there.
 fn steps_in_container(folder: &Path, to_keep: Option<FilesToKeep>) -> Vec<String> {
     let mut lines = vec![
         "Mount Traefik's folder for dynamic files from the host, so that picored can write a file there:"
@@ -66,6 +72,7 @@ fn steps_in_container(folder: &Path, to_keep: Option<FilesToKeep>) -> Vec<String
     lines
 }
 
+/// The advice to create `folder`, and to copy the present files there.
 fn steps_on_host(folder: &Path, to_keep: Option<FilesToKeep>) -> Vec<String> {
     let target = as_argument(folder);
     match to_keep {
@@ -74,9 +81,12 @@ fn steps_on_host(folder: &Path, to_keep: Option<FilesToKeep>) -> Vec<String> {
     }
 }
 
+/// What Traefik reads now and would lose: the content of a watched folder that a new mount would hide, or else its
+/// single dynamic file. `None` if there is neither.
 fn files_to_keep(traefik: &TraefikServer, process: &Process) -> Option<FilesToKeep> {
     let files = match traefik.options.get(DIRECTORY_KEY) {
         Some(watched) => FilesToKeep {
+            // With a final `/.`, the copy command takes the folder's content instead of the folder.
             path: process.absolute(watched).join("."),
             why: "The mount hides what the folder has now",
         },
@@ -89,7 +99,8 @@ fn files_to_keep(traefik: &TraefikServer, process: &Process) -> Option<FilesToKe
 }
 
 impl FilesToKeep {
-    /// The advice to copy the files into the folder `target`. Their path is appended to `copy_command`.
+    /// The advice to copy the files into the folder `target`. `copy_command` is the start of the command, up to the
+    /// files' path.
     fn copy_advice(&self, copy_command: &str, target: &str) -> [String; 2] {
         let (why, path) = (self.why, as_argument(&self.path));
         [
@@ -113,7 +124,7 @@ fn folder_to_watch(traefik: &TraefikServer) -> &str {
     if place.has(USUAL_FOLDER) || is_on_host(traefik, "/etc/traefik") { OTHER_FOLDER } else { USUAL_FOLDER }
 }
 
-/// Whether this folder of Traefik's has a path on the host.
+/// Whether a folder that Traefik sees can be reached from the host. In a container, it must be mounted from there.
 fn is_on_host(traefik: &TraefikServer, folder: &str) -> bool {
     let Some(process) = traefik.instance.front() else { return false };
     mounts::on_host(process, &traefik.instance.place, &process.absolute(folder)).is_some()

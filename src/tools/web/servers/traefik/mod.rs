@@ -37,19 +37,22 @@ use crate::tools::web::render::relay::RelayInput;
 use options::StaticConfig;
 use render::TraefikSettings;
 
+/// The warning that the operator must read before he chooses the hand-over.
 const CAVEAT: &str = "Traefik can hand the visitors of a failed application over to another server. That server then sees this \
     one as the client:\nits ipAllowList and rateLimit judge this server's address, and X-Forwarded-For ends with it.\n\
     Answer no if a rule or the application admits visitors by their address.";
-/// The newest field that picored's file uses, which came with Traefik 3.4. An unknown field would stop the whole folder
-/// from loading.
+/// The newest field that picored's file uses, as it is spelled in Traefik's program. It came with Traefik 3.4. An older
+/// Traefik would not know it, and would then load no file of the whole folder.
 const NEWEST_FIELD: &str = "statusRewrites,";
 
+/// The adapter, which finds and reads Traefik and renders picored's files for it.
 pub struct Traefik;
 
 /// One running Traefik.
 struct TraefikServer {
-    /// Its `front()` is Traefik's process, if that takes the site's connections.
+    /// Where Traefik runs. `instance.front()` is its process, if that takes the site's connections.
     instance: WebInstance,
+    /// Traefik's static options.
     options: StaticConfig,
     /// The host's path of the folder that Traefik watches.
     folder: Option<PathBuf>,
@@ -62,7 +65,7 @@ impl Adapter for Traefik {
         &["traefik"]
     }
 
-    /// Traefik has none, because only its running process shows how it is set up.
+    /// No folder counts as a sign that Traefik is installed, because only its running process shows how it is set up.
     fn folders(&self) -> &'static [&'static str] {
         &[]
     }
@@ -80,6 +83,7 @@ impl Adapter for Traefik {
         render::hand_over(input)
     }
 
+    /// Traefik has no file for the relay alone. The relay is a part of picored's one file.
     fn render_relay(&self, _: &RelayInput, _: &Copied) -> Rendered {
         Rendered::new()
     }
@@ -94,10 +98,13 @@ impl WebServer for TraefikServer {
         &self.instance
     }
 
+    /// Traefik needs no line, because it loads every file in its folder.
     fn line(&self) -> Option<LineAdvice> {
         None
     }
 
+    /// A Traefik that watches a folder counts as including the hand-over's files, so that it is reloaded when they
+    /// change.
     fn includes(&self, folder: &str) -> bool {
         folder == FOLDER && self.folder.is_some()
     }
@@ -125,16 +132,21 @@ impl WebServer for TraefikServer {
         }
     }
 
-    /// Checks only that the plan has the folder that Traefik watches. Traefik's routers come from labels, which picored
-    /// cannot read. That is why the operator must choose the hand-over.
+    /// Looks for the flaws, which are the settings that would harm the hand-over.
+    ///
+    /// The only check is that Traefik still watches the folder that the last set-up has recorded. Traefik's routers
+    /// come from the containers' labels, which picored cannot read. That is why the operator must choose the hand-over
+    /// himself.
     fn flaws(&self, site: &ServedName<'_>) -> Option<Vec<Flaw>> {
         let written = site.plan.copied.get::<TraefikSettings>(render::KEY).map(|settings| settings.folder);
+        // `has_line` means here that a test request has been answered by the rules in picored's file.
         if !site.has_line || self.folder.is_none() {
             return None;
         }
         Some(if written == self.folder { Vec::new() } else { vec![Flaw::Unknown] })
     }
 
+    /// Writes picored's file again, and waits until Traefik has loaded it.
     fn reload(&self) -> Result<Reloaded, String> {
         HandOverPlan::read_in(FOLDER)?.iter().try_for_each(|plan| file::replace_and_test(plan, FOLDER))?;
         Ok(Reloaded::Done)
@@ -189,6 +201,7 @@ impl TraefikServer {
         names
     }
 
+    /// The address of an entry point, such as `:443`.
     fn address(&self, entry_point: &str) -> &str {
         self.options.get(&format!("entrypoints.{entry_point}.address")).unwrap_or_default()
     }

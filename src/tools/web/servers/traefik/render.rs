@@ -1,8 +1,10 @@
-//! Makes Traefik's file in two steps. `install` and deploy write the values that they know, and the marks add the rest.
+//! Makes the text of picored's file for Traefik, in two steps.
 //!
-//! The first step stores its values as JSON. The second runs whenever a mark changes, and fills in the template. A list of
-//! *rows* repeats a part of the template, once for each row. An *entry point* is a port that Traefik listens at, and a
-//! *peer* is a server that can take this one's visitors.
+//! In the first step, `install` or deploy stores the template's fixed values as JSON. The second step runs whenever a
+//! mark changes. It adds the values that depend on the marks, and fills in the template.
+//!
+//! A list of *rows* repeats a part of the template, once for each row, and `only_if` keeps or drops a part. An *entry
+//! point* is a port that Traefik listens at, and a *peer* is a server that can take this one's visitors.
 
 use core::net::IpAddr;
 use std::path::PathBuf;
@@ -16,7 +18,7 @@ use crate::tools::web::render::hand_over::{HandOverInput, Rendered, one_of};
 use crate::tools::web::render::relay::{in_url, is_plain_name};
 use crate::tools::web::render::template::{Templates, merged, only_if, templates};
 
-/// The plan's key for [`TraefikSettings`].
+/// The key under which `plan.json` stores [`TraefikSettings`].
 pub const KEY: &str = "traefik";
 /// The file in picored's folder with the template's values that do not depend on the marks.
 pub const VALUES_FILE: &str = "traefik.json";
@@ -24,10 +26,12 @@ const TEMPLATES: Templates = templates! { "traefik.yml" };
 /// A rule that matches no request, because a request's path is never empty.
 const NEVER: &str = "PathRegexp(`^$`)";
 
+/// The facts about the operator's Traefik that picored's file depends on.
 #[derive(Serialize, Deserialize)]
 pub struct TraefikSettings {
     /// The host's path of the folder that Traefik watches.
     pub folder: PathBuf,
+    /// The names of all entry points for TCP, without the dashboard's.
     pub entry_points: Vec<String>,
     /// The entry point that gets the site's connections.
     pub secure: Option<String>,
@@ -49,20 +53,27 @@ pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
         "entry_points": settings.entry_points,
         "secure": Vec::from_iter(&settings.secure),
         "hands_over": only_if(hands_over),
+        // A rule for a request that one of our servers has made itself, and not on behalf of a visitor.
         "from_server": format!("({}) && !HeaderRegexp(`X-Forwarded-For`, `.`)", clients.join(" || ")),
+        // The certificates by which Traefik verifies the peers, if a site names CAs of its own.
         "authorities": Vec::from_iter(input.own.trust.private()),
     }));
     values = merged(&values, relay_values(input, &settings));
     vec![(VALUES_FILE, serde_json::to_string_pretty(&values).unwrap_or_default() + "\n")]
 }
 
-/// The template's values for the relay. Traefik cannot try the next server after an answer without the token, so the
-/// servers form a ring: each asks only the next one that answers, and that asks its own next. All servers must agree on the
-/// order, so it is by address.
+/// The template's values for the relay.
 ///
-/// A *hop* is the row of one other server, numbered by its distance in the ring. Its `asked` is a rule on the header
-/// Picored-Relay: hop 1 is for a request without that header, and hop N for one with the value N - 1. Its `fallback` is the
-/// service for the later hops, which takes over if this server does not answer.
+/// If a server answers that it lacks the CA's token, Traefik cannot try another one. So the servers form a ring, in the
+/// order of their addresses, and a challenge travels around it. The header Picored-Relay counts the servers that have
+/// lacked the token, so that the challenge stops after one round.
+///
+/// Each server passes the challenge to the next one in the ring. If that one is down, it uses the one after it, and so
+/// on.
+///
+/// There is a row, a *hop*, for each other server. Hop N has the `host` of the server that is N places further on, and
+/// a `fallback`, which is the service to use if that server is down. Its rule `asked` matches a challenge for which
+/// this server is the Nth to be asked: one without the header for hop 1, and with the value N - 1 for the others.
 fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value {
     let own = input.own.plan.addr();
     let mut ring: Vec<IpAddr> =
@@ -71,6 +82,8 @@ fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value 
     ring.sort_by_key(|addr| (Some(*addr) < own, *addr));
 
     let count = ring.len();
+    // The name of the service that uses the first live server from hop `number` on. The last hop has no fallback, so
+    // there it is that server's own service.
     let service =
         |number: usize| format!("picored-relay-{}{number}", if number < count { "from-" } else { "" });
     let numbered = ring.iter().zip(1..).map(|(addr, number)| {
@@ -87,7 +100,9 @@ fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value 
         "challenges": settings.challenges,
         "relays": only_if(!settings.challenges.is_empty()),
         "relay_service": service(1),
+        // Whether there is any other server to ask.
         "asks": only_if(count > 0),
+        // With several hops, Traefik runs a health check on each to find those that are down. A single one needs none.
         "only_hop": if count == 1 { &hops[..] } else { &[] },
         "watched_hops": if count > 1 { &hops[..] } else { &[] },
         "hops_with_fallback": hops[..count.saturating_sub(1)],
@@ -95,7 +110,8 @@ fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value 
     })
 }
 
-/// Renders Traefik's file from the `values` in [`VALUES_FILE`] and from each name's marks.
+/// The second step: renders Traefik's file from the `values` in [`VALUES_FILE`] and from each host name's marks.
+/// `revision` identifies this text, and Traefik sends it in a header once it has loaded the file.
 pub fn with_marks(
     plan: &HandOverPlan,
     values: &Value,
@@ -103,7 +119,9 @@ pub fn with_marks(
     marks_of: &dyn Fn(&SharedSite, &str) -> NameMarks,
 ) -> String {
     let hands_over = values["hands_over"] == only_if(true);
-    // The template's rows: each name with each peer, and the names that pass requests on, are out, or refuse writes.
+    // The template's rows. `ways` has one for each combination of a host name and a peer. The others have one for each
+    // name that has a chosen peer (`passing`), that refuses the visitors of other servers (`out`), or that refuses
+    // writes.
     let [mut ways, mut passing, mut out, mut read_only] = [const { Vec::new() }; 4];
 
     for site in &plan.sites {
@@ -135,6 +153,8 @@ pub fn with_marks(
     let rows = json!({
         "ways": ways, "passing": passing, "passing_all": with("passes_all"), "passing_writes": with("passes_writes"),
         "out": out, "read_only": read_only, "revision": revision,
+        // A rule for a visitor's request: it was not handed over, is no health check, and was not made by one of our
+        // servers.
         "visitor": format!(
             "!HeaderRegexp(`Picored-Step`, `.`) && !HeaderRegexp(`User-Agent`, `^picored`) && !({})",
             values["from_server"].as_str().unwrap_or(NEVER)
@@ -144,8 +164,8 @@ pub fn with_marks(
     TEMPLATES.file("traefik.yml", &merged(values, rows))
 }
 
-/// A rule that matches these names. It is no `Host()`, because that would conflict with the site's TLS options, and Traefik
-/// would stop demanding client certificates.
+/// A rule that matches these host names. It uses `HostRegexp()`, because a second router with the same `Host()` would
+/// conflict with the site's TLS options, and Traefik would then stop demanding client certificates.
 fn hosts<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     let names = Vec::from_iter(names.into_iter().filter(|name| is_plain_name(name)));
     if names.is_empty() { NEVER.into() } else { format!("HostRegexp(`(?i)^({})[.]?$`)", one_of(names)) }

@@ -26,6 +26,7 @@ struct StoredCertificate {
 #[derive(Deserialize)]
 struct StoredDomain {
     main: String,
+    /// The certificate's further host names, besides `main`.
     #[serde(default)]
     sans: Vec<String>,
 }
@@ -36,15 +37,18 @@ impl TraefikServer {
         self.options.names_below("certificatesresolvers")
     }
 
-    /// The resolvers whose [`Self::renewal_source`] is this one.
+    /// The resolvers for which [`Self::renewal_source`] returns `source`.
     pub fn resolvers_with(&self, source: &str) -> Vec<String> {
         let mut resolvers = self.resolvers();
         resolvers.retain(|resolver| self.renewal_source(resolver) == Some(source));
         resolvers
     }
 
-    /// The [`Renewal::source`] of a resolver's certificates, or `None` if it uses DNS-01 or no challenge. Traefik prefers
-    /// TLS-ALPN to HTTP-01.
+    /// How a resolver answers the CA, as a [`Renewal::source`]. It is `AT_PORT_80` for HTTP-01, and `OTHER` for
+    /// TLS-ALPN, which cannot be relayed. It is `None` for DNS-01, which needs no relay, and if the resolver has no
+    /// challenge.
+    ///
+    /// If a resolver has several challenges, Traefik prefers TLS-ALPN to HTTP-01.
     pub fn renewal_source(&self, resolver: &str) -> Option<&'static str> {
         if self.options.is_on(&acme_key(resolver, "dnschallenge")) {
             None
@@ -86,11 +90,14 @@ impl TraefikServer {
     /// Reads the file with a resolver's certificates, which may have those of other resolvers too.
     fn read_storage(&self, resolver: &str) -> Option<BTreeMap<String, StoredResolver>> {
         let storage = self.options.get(&acme_key(resolver, "storage")).unwrap_or("acme.json");
+        // The path is relative to the working folder of Traefik's process (`front`), and is read in its container if it
+        // has one.
         let text = self.instance.place.text(&self.instance.front()?.absolute(storage)).ok()?;
         json::read(&text).ok()
     }
 }
 
+/// The key of one of a resolver's options.
 fn acme_key(resolver: &str, option: &str) -> String {
     format!("certificatesresolvers.{resolver}.acme.{option}")
 }

@@ -18,23 +18,28 @@ use print::{as_flag, as_toml, as_variable, as_yaml};
 /// Options as keys and values. A key's parts are joined with dots, and the items of a list with commas.
 type OptionList = Vec<(String, String)>;
 
+/// The most options that are read.
 const OPTIONS_MAX: usize = 2_000;
 
+/// The static options of one Traefik.
 #[derive(Default)]
 pub struct StaticConfig {
     pairs: OptionList,
     source: OptionSource,
 }
 
+/// Where Traefik has its options from. It uses only one source.
 #[derive(Default)]
 enum OptionSource {
     File(PathBuf),
     #[default]
     Flags,
+    /// The environment variables that begin with `TRAEFIK_`.
     Variables,
 }
 
 impl StaticConfig {
+    /// Reads the options of a running Traefik. `reading` reads its file, and notes if that fails.
     pub fn of(process: &Process, reading: &mut ConfigReading) -> Self {
         let words = process.arguments();
         let (mut pairs, source) = if let Some(file) = config_file(process, &words, &reading.place) {
@@ -50,21 +55,26 @@ impl StaticConfig {
         Self { pairs, source }
     }
 
+    /// The value of an option. The key's letter case does not matter, and the last of several values counts.
     pub fn get(&self, key: &str) -> Option<&str> {
         let found = self.pairs.iter().rfind(|(known, _)| known.eq_ignore_ascii_case(key));
         found.map(|(_, value)| value.as_str())
     }
 
+    /// Whether the option has this value, in any letter case.
     pub fn is(&self, key: &str, value: &str) -> bool {
         self.get(key).is_some_and(|own| own.eq_ignore_ascii_case(value))
     }
 
-    /// Whether an option or a section is switched on. It is, once it is named with any value but `false`.
+    /// Whether an option or a section is switched on. That is so if it is set to anything but `false`, or if any option
+    /// below it is set.
     pub fn is_on(&self, key: &str) -> bool {
         (self.get(key).is_some() || !self.names_below(key).is_empty()) && !self.is(key, "false")
     }
 
-    /// The names directly below a section, as they are written. A name that would need quotes is left out.
+    /// The names directly below a section, each once. For `entrypoints`, the key `entryPoints.web.address` gives `web`.
+    /// A name with other characters than letters, digits, `-` and `_` is left out, because it would need quotes in
+    /// picored's file.
     pub fn names_below(&self, section: &str) -> Vec<String> {
         let mut names = Vec::new();
         for (key, _) in &self.pairs {

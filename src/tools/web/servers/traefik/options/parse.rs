@@ -6,6 +6,7 @@
 
 use super::{OPTIONS_MAX, OptionList};
 
+/// The limit for the length of a key. An option with a longer key is ignored.
 const KEY_BYTES_MAX: usize = 300;
 
 /// Reads `--key=value`, `--key value`, and a bare `--key`, which means `true`.
@@ -20,11 +21,13 @@ pub fn from_flags(words: &[String]) -> OptionList {
     pairs
 }
 
+/// Reads variables such as `TRAEFIK_ENTRYPOINTS_WEB_ADDRESS=:80`, and ignores the others.
 pub fn from_variables(variables: &[String]) -> OptionList {
     let own = variables.iter().filter_map(|variable| variable.strip_prefix("TRAEFIK_")?.split_once('='));
     own.map(|(key, value)| (key.to_lowercase().replace('_', "."), value.into())).collect()
 }
 
+/// Reads a YAML file, in which the indentation shows the sections.
 pub fn from_yaml(text: &str) -> OptionList {
     let mut pairs = OptionList::new();
     // The indentation and the full key of each section that the current line may be in, the outermost first.
@@ -59,6 +62,7 @@ fn add_list_item(pairs: &mut OptionList, item: &str) {
     list.push_str(unquoted(item));
 }
 
+/// Reads a TOML file. Each line is either `name = value`, or a heading `[section]`.
 pub fn from_toml(text: &str) -> OptionList {
     let (mut pairs, mut section) = (OptionList::new(), String::new());
     for line in lines(text) {
@@ -72,9 +76,10 @@ pub fn from_toml(text: &str) -> OptionList {
     pairs
 }
 
-/// The lines of a file, without comments. A list or a table in brackets becomes one line.
+/// The lines of a file, without comments and blank lines. A list or a table in brackets becomes one line.
 fn lines(text: &str) -> Vec<String> {
     let (mut lines, mut open_brackets) = (Vec::<String>::new(), 0);
+    // U+FEFF is a byte order mark. Ten lines for each option leave ample room for comments.
     for line in text.trim_start_matches('\u{feff}').lines().take(OPTIONS_MAX * 10) {
         let line = line.split(" #").next().unwrap_or_default().trim_end();
         if line.is_empty() || line.trim_start().starts_with('#') {
@@ -118,6 +123,7 @@ fn items(text: &str) -> Vec<&str> {
     text.split(is_end).filter(|item| !item.trim().is_empty()).collect()
 }
 
+/// The full key of `name` in a section, cut to [`KEY_BYTES_MAX`] characters.
 fn joined(section: &str, name: &str) -> String {
     let dot = if section.is_empty() { "" } else { "." };
     [section, dot, unquoted(name)].concat().chars().take(KEY_BYTES_MAX).collect()

@@ -3,7 +3,8 @@
 //! Each option is a key with dots and a value, such as `entryPoints.web.allowACMEByPass` and `true`. The items of a list are
 //! joined with commas.
 
-/// Lists the options with a heading. `section` is where they belong in a compose file: `command` or `environment`.
+/// Lists flags or environment variables under a heading. `section` is where they belong in a compose file: `command` or
+/// `environment`. `as_line` formats one option.
 pub fn list(
     section: &str,
     options: &[(String, String)],
@@ -24,7 +25,8 @@ pub fn list(
     lines
 }
 
-/// A flag has its key in lower case. Only the second part, such as the name of an entry point, keeps its case.
+/// Formats an option as a flag, such as `--entrypoints.web.allowacmebypass=true`. The key is put into lower case,
+/// except for its second part, which may be a name that the operator has chosen.
 pub fn as_flag(key: &str, value: &str) -> String {
     let parts = key
         .split('.')
@@ -33,11 +35,14 @@ pub fn as_flag(key: &str, value: &str) -> String {
     format!("--{}={value}", Vec::from_iter(parts).join("."))
 }
 
+/// Formats an option as an environment variable.
 pub fn as_variable(key: &str, value: &str) -> String {
     format!("TRAEFIK_{}={value}", key.to_uppercase().replace('.', "_"))
 }
 
+/// Formats the options as nested YAML sections.
 pub fn as_yaml(options: &[(String, String)]) -> Vec<String> {
+    // `last` has the parts of the previous key.
     let (mut lines, mut last) = (Vec::new(), Vec::new());
     for (key, value) in options {
         let parts = Vec::from_iter(key.split('.'));
@@ -53,6 +58,7 @@ pub fn as_yaml(options: &[(String, String)]) -> Vec<String> {
     lines
 }
 
+/// Formats each option as a TOML section with one value.
 pub fn as_toml(options: &[(String, String)]) -> Vec<String> {
     let lines = options.iter().flat_map(|(key, value)| {
         let (table, name) = key.rsplit_once('.').unwrap_or_default();
@@ -66,6 +72,7 @@ fn literal(key: &str, value: &str) -> String {
     match value {
         "true" => value.into(),
         number if key.ends_with("priority") => number.into(),
+        // `trustedIPs` is a list. Rust's debug format writes it as `["a", "b"]`, and a text in double quotes.
         list if key.ends_with("IPs") => format!("{:?}", Vec::from_iter(list.split(','))),
         text => format!("{text:?}"),
     }
