@@ -1,6 +1,14 @@
 //! The program's limits and their reasons.
 //!
 //! No buffer or queue grows beyond its limit, so the worst-case memory use can be calculated.
+//!
+//! The limits of the gossip use some words of memberlist and Serf, whose protocol picored speaks:
+//!
+//! - A *push/pull* is an exchange of the whole member list over TCP. Such a connection is a *stream*.
+//! - An *incarnation* is a number that a member raises to outdate earlier gossip about itself, for example to *refute* that
+//!   it is suspect or dead.
+//! - An *intent* is Serf's announcement that a member joins or leaves. Its *Lamport time* is a counter that orders messages.
+//! - A *broadcast* is a message that waits to be spread by gossip.
 
 use core::time::Duration;
 
@@ -8,10 +16,10 @@ use core::time::Duration;
 
 /// Members in the table, including failed ones.
 pub const MEMBERS_MAX: usize = 1_000;
-/// Metadata of one member (memberlist's `MetaMaxSize`).
+/// The bytes of one member's metadata, which holds its tags in gossip (memberlist's `MetaMaxSize`).
 pub const META_MAX: usize = 512;
-/// The bytes of one member's long tags, which carry all its tags when they exceed [`META_MAX`]. The configuration may
-/// use half of this; the rest is for the causes of failures.
+/// The bytes of one member's *long tags*. If a member's tags exceed [`META_MAX`], peers fetch them all over TCP in this
+/// form. The configuration may use half of this; the rest is for the texts that say why checks have failed.
 pub const LONG_TAGS_MAX: usize = 48 * 1024;
 /// The number of one member's long tags. An app has up to eight.
 pub const LONG_TAGS_COUNT_MAX: usize = 1_024;
@@ -21,7 +29,8 @@ pub const LONG_TAGS_NODES_MAX: usize = 64;
 pub const INSTANCES_MAX: usize = 1_024;
 /// A node's name in bytes (Serf's limit).
 pub const NAME_MAX: usize = 128;
-/// Names of forgotten members, removed by `picored forget` or by `forget_after`. The oldest is dropped first.
+/// Members that are remembered after `picored forget` or `forget_after` has removed them, so that old gossip does not
+/// bring them back. The oldest is dropped first.
 pub const TOMBSTONES_MAX: usize = 256;
 /// The highest accepted incarnation. A node near `u32::MAX` could no longer refute. At one refutation or tag change per
 /// second, reaching this limit takes 95 years.
@@ -42,7 +51,7 @@ pub const NESTING_MAX: usize = 3;
 pub const COMPOUND_PARTS_MAX: usize = 127;
 /// Messages handled from one datagram, after unpacking all wrappers.
 pub const MESSAGES_PER_PACKET_MAX: usize = 512;
-/// Compressed parts inflated out of one datagram: real senders make one, and each costs a decoder of 60 KiB.
+/// Compressed parts that are unpacked from one datagram. Real senders use one, and each takes a decoder of 60 KiB.
 pub const INFLATED_PARTS_MAX: usize = 4;
 
 // Gossip over TCP.
@@ -53,13 +62,14 @@ pub const STREAMS_MAX: usize = 32;
 pub const OWN_STREAMS: usize = 8;
 /// The bytes of one stream after decompression. 1,000 members of 700 bytes fit.
 pub const STREAM_MAX: usize = 1 << 20;
-/// Received bytes held by all streams together; [`STREAM_MAX`] of them are for those that we opened.
+/// Received bytes held by all streams together. Of these, [`STREAM_MAX`] are reserved for the streams that this node
+/// opens.
 pub const STREAMS_TOTAL_MAX: usize = 4 << 20;
 /// Members in a push/pull, and names in Serf's user state. This exceeds the table's size, so that a larger peer's list
 /// is still merged as far as it fits.
 pub const STREAM_NODES_MAX: usize = 2 * MEMBERS_MAX;
-/// Map entries and skipped values in one structure of a stream. The structure is parsed again whenever more bytes
-/// arrive.
+/// Map entries and skipped values in one structure of a stream. The limit is low because an incomplete structure is
+/// parsed again from its start whenever more bytes arrive.
 pub const STREAM_VALUES_MAX: usize = 256;
 
 // What the gossip protocol queues and remembers.
@@ -68,7 +78,7 @@ pub const STREAM_VALUES_MAX: usize = 256;
 pub const BROADCASTS_MAX: usize = MEMBERS_MAX + 256;
 /// Serf intents remembered, so that each is passed on once.
 pub const INTENTS_MAX: usize = 256;
-/// Serf's user events and queries remembered, so that each is passed on, and answered, once.
+/// Serf's user events and queries that are remembered, so that each is passed on and answered only once.
 pub const SERF_SEEN_MAX: usize = 512;
 /// Serf's user events and queries waiting to be passed on.
 pub const SERF_PASSED_ON_MAX: usize = 64;
@@ -78,20 +88,23 @@ pub const USER_MESSAGES_MAX: usize = 4_096;
 pub const QUERY_RESPONSE_MAX: usize = 1_024;
 /// Queries about keys that wait until the key file is written.
 pub const KEY_QUERIES_MAX: usize = 16;
-/// Keys in a ring. A packet that cannot be decrypted costs one attempt per key.
+/// Gossip keys that a node holds at once. A packet that cannot be decrypted costs one attempt per key.
 pub const KEYS_MAX: usize = 16;
 /// Indirect pings that we relay for others at once (56 bytes each).
 pub const RELAYS_MAX: usize = 32;
-/// Small replies (acks, nacks, pings) waiting to be written. A watch asks half of the members at once.
+/// Small datagrams (acks, nacks, pings) waiting to be sent. For each of the [`WATCHES_MAX`] suspects, a node may ask
+/// half of the members at once to ping it.
 pub const REPLIES_MAX: usize = 256 + WATCHES_MAX * NODES_MAX / 2;
-/// Entries of `join` being contacted at once. One answer lists all the others.
+/// Entries of `join` being contacted at once. Not all need to be, because one peer's answer lists all the other
+/// members.
 pub const JOINS_MAX: usize = STREAMS_MAX / 2;
 /// Host names of `join` being looked up at once.
 pub const RESOLVES_MAX: usize = 4;
 
 // The commands `ping` and `join`.
 
-/// Operators' pings and joins running at once. Each uses a stream. Joins leave one slot free for pings.
+/// Operators' pings and joins running at once. Each uses a stream. Joins may use all but one of these, so that a ping
+/// can always run.
 pub const TRIES_MAX: usize = OWN_STREAMS / 2;
 /// Control clients whose pings or joins are running or waiting to start.
 pub const TRYING_CLIENTS_MAX: usize = 4;
@@ -106,7 +119,7 @@ pub const TRYING_TIME_MAX: Duration = Duration::from_secs(120);
 
 // The configuration.
 
-/// Entries of `nodes`. The file is read once for each of them.
+/// Entries of `nodes`. The configuration is evaluated once for each of them.
 pub const NODES_MAX: usize = 512;
 /// Configured apps.
 pub const APPS_MAX: usize = 64;
@@ -125,12 +138,13 @@ pub const BODY_TEXT_MAX: usize = 64 * 1024;
 
 /// Attempts (checks, witnesses, verify) under way at once. When the web server hangs, the checks of all apps hang too.
 pub const ATTEMPTS_MAX: usize = 2 * APPS_MAX + 32;
-/// Servers that one node observes for an app with `outside`. It is two if every node is an observer. Each takes 10 bytes
-/// of the gossip metadata.
+/// Servers that one observer probes for an app with the setting `outside`. If every node is an observer, each probes
+/// only two. Each server takes 10 bytes of the observer's gossip metadata.
 pub const OBSERVED_MAX: usize = 4;
-/// Suspects that a node pings every second for the deadtime rule. The others wait until they are declared failed.
+/// Suspects that a node pings every second, to find out early whether they are silent. Further suspects stay in DNS
+/// until gossip declares them failed.
 pub const WATCHES_MAX: usize = 4;
-/// Attempts for witnesses and other nodes. This covers two nodes with the most addresses allowed.
+/// Attempts at once that go to witnesses and to other nodes' apps. That is enough for all addresses of two nodes.
 pub const VERIFY_TRIES_MAX: usize = 2 * ADDRESSES_PER_INSTANCE_MAX;
 /// The head of an HTTP response, including interim responses. Browsers and proxies with large buffers accept as much.
 pub const HTTP_HEAD_MAX: usize = 64 * 1024;
@@ -145,11 +159,11 @@ pub const REASON_MAX: usize = 200;
 pub const CHILDREN_MAX: usize = APPS_MAX + 64;
 /// Runs and dry runs of `sync` and `picored1` handlers at once. Alerts and `fence` handlers never wait for these runs.
 pub const RUNS_MAX: usize = 16;
-/// Runs of one handler program at once, unless `parallel` allows more. A program never counts for more than this
-/// against [`RUNS_MAX`], so a provider that hangs leaves room for the others.
+/// Runs of one handler program at once, unless the setting `parallel` allows more. Even then, only this many of its
+/// runs count towards [`RUNS_MAX`], so a DNS provider that hangs leaves room for the other programs.
 pub const RUNS_PER_PROGRAM_MAX: usize = 4;
-/// The highest value of a handler's `parallel`. At this value, a server is removed from 64 sites in two rounds, which
-/// is in time even with Hetzner's slowest writes.
+/// The highest value of a handler's `parallel`. At this value, removing a server from 64 sites takes two batches of
+/// runs, which is fast enough even with Hetzner's slowest writes.
 pub const PARALLEL_MAX: usize = 32;
 /// The bytes that are kept from the end of a handler's output.
 pub const OUTPUT_MAX: usize = 4 * 1024;
@@ -158,7 +172,7 @@ pub const OUTPUT_MAX: usize = 4 * 1024;
 
 /// Events queued for one `event` handler.
 pub const HANDLER_QUEUE_MAX: usize = 256;
-/// How long an event stays queued. This outlasts a pause of the handler on all nodes.
+/// How long an event stays queued. It is long enough for the event to survive a time in which no node runs the handler.
 pub const HANDLER_QUEUE_AGE_MAX: Duration = Duration::from_secs(3_600);
 /// How long an alert stays queued. This outlasts a mail server that is down all night.
 pub const ALERT_AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
@@ -167,23 +181,27 @@ pub const ALERT_AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
 pub const GROUP_MAX: usize = 2 * APPS_MAX + 8;
 /// Outages that a node tracks at once. Further outages are reported when others end.
 pub const OUTAGES_MAX: usize = 256;
-/// Entries in the alert log of an `event` handler. After a partition, an outage may have one from each side.
+/// Entries in the *alert log* of an `event` handler, the list of sent alerts that the nodes share. After a network
+/// split, one outage may have an entry from each side.
 pub const SENT_ALERTS_MAX: usize = 2 * OUTAGES_MAX;
-/// Recoveries in the alert log of an `event` handler. They keep an outdated record from reopening their alarms.
+/// Recoveries in the alert log of an `event` handler. They are kept so that an outdated copy of the log from a peer
+/// cannot make an outage look open again.
 pub const SENT_RECOVERIES_MAX: usize = GROUP_MAX;
 
 // What the nodes know about each other's runs.
 
 /// Other nodes' runs that one handler waits for. Only a broken peer causes more.
 pub const PEER_RUNS_MAX: usize = MEMBERS_MAX;
-/// Nodes whose last run a record lists. Older runs count as known.
+/// Nodes whose last run is listed in a job's *record*, which says what the job has published. Beyond this, the oldest
+/// runs are dropped, and the record is assumed to include them.
 pub const RECORD_RUNS_MAX: usize = 64;
 /// A peer's tag or record is ignored if its run number is further ahead, so that a broken peer cannot use up the numbers.
 /// A new node can still catch up with a cluster that has made a run every second for three years.
 pub const RUN_NUMBER_JUMP_MAX: u32 = 100_000_000;
 /// Peers that a node asks for their records when it starts. Asking all would take a million requests among 1,000 nodes.
 pub const FETCH_PEERS_MAX: usize = 8;
-/// Earlier published sets that the max_remove rule remembers separately for one job.
+/// Earlier published sets that one job remembers for the setting `max_remove`, which limits how fast addresses are
+/// removed. Beyond this, the two oldest are joined.
 pub const REMOVAL_HISTORY_MAX: usize = 16;
 
 // Handlers in the style of Serf.
@@ -219,15 +237,17 @@ pub const STATE_FILE_MAX: usize = 4 << 20;
 
 // The history of uptime.
 
-/// Rows in the uptime history: enough for six apps on [`NODES_MAX`] servers, and for some that were removed.
+/// Rows in the uptime history. A *row* is the history of one app on one server. This is enough for six apps on
+/// [`NODES_MAX`] servers, and for some that were removed.
 pub const HISTORY_ROWS_MAX: usize = 8 * NODES_MAX;
-/// Spans in one row of the history, enough for about twenty outages of its app. Older spans are merged into sums.
+/// *Spans*, or stretches of time with one state, in one row. This is enough for about twenty outages. Older spans are
+/// turned into *sums*, the totals of an hour or a day.
 pub const HISTORY_SPANS_MAX: usize = 64;
-/// DNS changes that a row of the history remembers from the time that it has merged into sums.
+/// Changes of DNS that a row still remembers from its spans that were turned into sums.
 pub const HISTORY_DNS_CHANGES_MAX: usize = 4;
 /// Sums in one row of the history: 91 for days and 26 for hours.
 pub const HISTORY_SUMS_MAX: usize = 117;
-/// The bytes of history rows that are sent to a peer in one round. They pass through both daemons.
+/// The bytes of history rows that are sent to a peer in one answer. Both daemons hold them in memory meanwhile.
 pub const HISTORY_ANSWER_MAX: usize = STREAM_MAX / 4;
 /// The bytes of history spans that wait to be written.
 pub const HISTORY_JOURNAL_MAX: usize = 256 * 1024;

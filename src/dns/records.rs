@@ -12,10 +12,11 @@ pub struct Zone {
     pub name: String,
     /// The zone's identifier in the API's URLs.
     pub id: String,
-    /// Why the zone cannot be written.
+    /// Why the zone cannot be written, for example because it is a secondary. `None` if it can.
     pub flaw: Option<String>,
 }
 
+/// The type of an address record: A for IPv4, AAAA for IPv6.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Family {
     A,
@@ -29,6 +30,7 @@ pub struct Set {
     pub family: Family,
 }
 
+/// An A, AAAA, CNAME or NS record.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
     pub name: String,
@@ -43,12 +45,14 @@ pub struct Record {
     pub comment: String,
 }
 
+/// The type and the value of a record.
 #[derive(Clone, Debug, PartialEq)]
 pub enum RecordData {
     /// An A or AAAA record. The address is `None` if the API's text is not a valid one.
     Address(Family, Option<IpAddr>),
     /// A CNAME, with its target as the API gives it, which may be relative to the zone.
     Alias(String),
+    /// An NS record. Its target is not needed.
     NameServer,
 }
 
@@ -59,15 +63,17 @@ impl Zone {
         Self { id: name.clone(), name, flaw: None }
     }
 
+    /// Whether `name` is the zone's own name or a name below it.
     pub fn holds(&self, name: &str) -> bool {
         is_inside(name, &self.name)
     }
 
-    /// `www` for `www.example.com`, and `@` for the zone's own name.
+    /// The name relative to the zone: `www` for `www.example.com`, and `@` for the zone's own name.
     pub fn relative<'a>(&self, name: &'a str) -> &'a str {
         name.strip_suffix(&self.name).and_then(|rest| rest.strip_suffix('.')).unwrap_or("@")
     }
 
+    /// The full name for a relative one: `www.example.com` for `www`, and the zone's own name for `@`.
     pub fn absolute(&self, relative: &str) -> String {
         if relative == "@" { self.name.clone() } else { format!("{}.{}", normal(relative), self.name) }
     }
@@ -131,7 +137,7 @@ impl Record {
         if let RecordData::Address(_, address) = self.data { address } else { None }
     }
 
-    /// Whether both are the same record, perhaps before and after a change of its settings.
+    /// Whether both are the same record. The TTL, the comment and `is_proxied` may differ.
     pub fn is_same(&self, other: &Self) -> bool {
         self.id == other.id && self.name == other.name && self.data == other.data
     }
@@ -146,6 +152,7 @@ pub fn normal(name: &str) -> String {
     name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
 }
 
+/// Whether `name` is `zone` itself or a name below it.
 pub fn is_inside(name: &str, zone: &str) -> bool {
     name.strip_suffix(zone).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }

@@ -23,6 +23,7 @@ impl Driver {
     fn send_packets(&mut self, now: Instant) {
         self.packet.clear();
         while let Some(to) = self.agent.poll_transmit(now, &mut self.packet) {
+            // `send_error` gives `None` for ordinary packet loss, which is not reported to the agent.
             if let Err(error) = self.sockets.send(&self.packet, to)
                 && let Some(error) = net::send_error(&error)
             {
@@ -49,17 +50,21 @@ impl Driver {
             Action::Reload { client } => self.reload(now, Some(client)),
             Action::LogLevel { level } => ::log::set_max_level(level),
             Action::Persist { text } => self.store(now, text),
+            // An audit compares what public DNS answers with the published set.
             Action::Audit { questions } => self.start_audit(now, questions),
             Action::HandOver { job, input } => self.start_hand_over(now, job, input),
             Action::Standby { job } => self.start_standby_job(now, job),
             Action::History { job, input } => self.start_history(now, job, input),
+            // An operator's restart executes the program on disk, which may be an upgrade. Any other restart executes
+            // the running program again.
             Action::Restart { by_operator: true } => self.end_loop(now, End::Restart(Program::OnDisk)),
             Action::Restart { by_operator: false } => self.end_loop(now, End::Restart(Program::Running)),
             Action::Exit { code } => self.end_loop(now, End::Exit(code)),
         }
     }
 
-    /// Finishes the pending writes, and makes the loop end after this round.
+    /// Finishes the pending writes of the state file and the history, and makes the event loop end after this
+    /// iteration.
     fn end_loop(&mut self, now: Instant, end: End) {
         self.finish_storing(now);
         self.finish_history(now);

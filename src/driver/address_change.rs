@@ -13,8 +13,10 @@ use super::tasks::loading::ReadRequest;
 use crate::agent::LogEvent;
 use crate::time::Instant;
 
+/// The state of the periodic search for a new address.
 pub(super) struct AddressWatch {
-    /// The advertised address. `None` if it is configured, or if the restart has begun.
+    /// The address that the daemon detected at its start, and advertises. `None` if the configuration sets the address,
+    /// or if the restart has begun.
     detected: Option<IpAddr>,
     /// The other address that the last search found, if any.
     replacement: Option<IpAddr>,
@@ -32,10 +34,13 @@ impl AddressWatch {
 }
 
 impl Driver {
-    /// Looks for a new address. Once that is confirmed, has a child check the configuration, whose result goes to
+    /// Looks for a new address. When it finds the same one a second time, it starts a child that checks the
+    /// configuration file, because the daemon could not start again with an invalid one. The result goes to
     /// [`Self::restart_for_address`].
     pub(super) fn watch_address(&mut self, now: Instant) {
         let Some(old) = self.address.detected else { return };
+        // `local` is the address that the gossip sockets are bound to, and `join` has the addresses of the peers to
+        // join.
         let new = advertise::new_address(old, self.sockets.local, &self.sockets.join);
         let is_confirmed = new.is_some() && self.address.replacement == new;
         self.address.replacement = new;

@@ -1,4 +1,5 @@
-//! Makes one attempt or one run and waits for its end. This is for `doctor`; the daemon never blocks.
+//! Makes one attempt of a check, or one run of a handler, and waits for its end. This is for `doctor`; the daemon never
+//! blocks.
 
 use core::time::Duration;
 use std::io::{self, Read, Write};
@@ -19,12 +20,14 @@ use crate::check::redirect;
 use crate::limits::HTTP_BODY_MAX;
 use crate::text::duration;
 
-/// How much of a program's output is kept. `picored-https` may print a whole page.
+/// How many bytes of a program's output are kept. `picored-https` may print a whole page.
 const KEPT_MAX: usize = 3 * HTTP_BODY_MAX;
 
 /// Makes one attempt of a check as the daemon would, and waits for its outcome.
 pub fn attempt(target: &Target, timeout: Duration) -> Outcome {
+    // Behind NAT, this machine lacks the address that it publishes, so a check of that address goes to localhost.
     let target = &advertise::without_nat(target.clone());
+    // Scripts and HTTPS checks need a child. No certificate chain is passed to it as already verified.
     let result = match ChildCommand::check(target, timeout, &Default::default()) {
         Some(job) => run(job, timeout).map(|(exit, output)| check_outcome(target, &exit, &output)),
         None => connect(target, timeout),

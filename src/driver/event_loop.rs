@@ -50,11 +50,13 @@ impl Driver {
         self.shut_down(how)
     }
 
+    /// Finishes the start-up, and then runs rounds until `end` is set. An error means that polling has failed.
     fn run_loop(&mut self) -> io::Result<End> {
         let mut events = Events::with_capacity(EVENTS_PER_ROUND);
         self.perform_actions(clock::now());
         self.report_interfaces(clock::now());
         log::report_lost_lines();
+        // From here on, a child writes the log file, so that a hung disk cannot block the loop.
         log::use_writer();
         self.notify.ready(&self.ready_text());
         self.warn_of_private_address();
@@ -71,6 +73,8 @@ impl Driver {
         }
     }
 
+    /// Runs one round: handles the `events` that polling has returned, the waiting input, and the deadlines that are
+    /// due.
     fn run_round(&mut self, now: Instant, events: &Events) {
         self.renew_nonces();
         self.do_housekeeping(now);
@@ -121,6 +125,7 @@ impl Driver {
             .map(|at| at.since(now))
     }
 
+    /// The earliest deadline of the connections and children in `slots`.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         earliest(self.slots.iter().map(|(_, slot)| slot.deadline()))
     }
@@ -133,6 +138,7 @@ impl Driver {
             CONTROL => self.backlog.clients = true,
             SIGNALS => self.handle_signals(now),
             token => {
+                // Any other token belongs to a connection or a child in the table `slots`.
                 let Some(index) = slots::index(token) else { return };
                 match self.slots.get_mut(index) {
                     Some(Slot::Stream(_)) => self.stream_event(now, index),
@@ -160,6 +166,7 @@ impl Driver {
         }
     }
 
+    /// Passes waiting gossip packets to the agent, at most [`PACKETS_PER_TURN`] in one round.
     fn read_datagrams(&mut self, now: Instant) {
         let mut errors = 0;
         for _ in 0..PACKETS_PER_TURN {
@@ -176,14 +183,16 @@ impl Driver {
                 Err(_) => errors += 1, // caused by an earlier datagram
             }
         }
-        // Do not spin on a socket that returns only errors. The next datagram raises a new event.
+        // The limit was reached, so more packets may be waiting. But if every read has failed, let the loop sleep, or
+        // it would spin on this socket. The next datagram raises a new event.
         self.backlog.datagrams = errors < PACKETS_PER_TURN;
     }
 
     /// Tells the agent whether the ports that it asks about have a listening socket, so that it can run a check early.
     fn look_up_listeners(&mut self, now: Instant) {
         while let (Some(listeners), Some(addr)) = (&self.listeners, self.agent.poll_listener(now)) {
-            // `localhost` also means ::1. The answer is only a hint, so every loopback address is treated that way.
+            // A check of `localhost` tries 127.0.0.1 and then ::1, so a listener on ::1 counts too. That is done for
+            // every loopback address, which is exact enough because the answer only makes a check run early.
             let exists = listeners.exists(addr)
                 || (addr.ip().is_loopback() && listeners.exists((Ipv6Addr::LOCALHOST, addr.port()).into()));
             self.agent.handle_listener(now, addr, exists);
@@ -191,6 +200,7 @@ impl Driver {
         }
     }
 
+    /// Handles the deadlines that are due: the agent's, and those of the connections and children.
     pub(super) fn handle_timeouts(&mut self, now: Instant) {
         if self.agent.next_deadline().is_some_and(|at| at <= now) {
             self.agent.handle_timeout(now);
@@ -199,6 +209,7 @@ impl Driver {
         for index in 0..self.slots.end() {
             match self.slots.get_mut(index) {
                 Some(slot) if slot.deadline().is_none_or(|at| at > now) => {}
+                // A gossip connection has a deadline only while it is closing.
                 Some(Slot::Stream(_)) => drop(self.slots.close(index)),
                 Some(Slot::Attempt(_)) => self.attempt_timeout(now, index),
                 Some(Slot::Child(_)) => self.child_timeout(now, index),
@@ -207,8 +218,9 @@ impl Driver {
         }
     }
 
-    /// Gives the agent a new random start for its nonces, because the machine may have been cloned while the loop
-    /// slept. If the kernel returns no random bytes, the agent keeps counting from its last nonce.
+    /// Gives the agent a new random start for the nonces with which it encrypts gossip. A virtual machine may have been
+    /// cloned while the loop slept, and two clones must not use the same nonces. If the kernel returns no random bytes,
+    /// the agent keeps counting from its last nonce.
     fn renew_nonces(&mut self) {
         let mut start = [0; 12];
         if getrandom::fill(&mut start).is_ok() {

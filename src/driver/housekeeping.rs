@@ -11,8 +11,8 @@ use super::net::advertise;
 use super::os::clock;
 use crate::time::Instant;
 
-/// How often the agent gets the wall clock. A machine without a clock battery learns the date only after booting, and
-/// the state file should not keep a wrong one for long.
+/// How often the agent is told the date and the machine's addresses. It is short because a machine without a clock
+/// battery learns the date only after booting, and the state file should not keep a wrong date for long.
 const HOUSEKEEPING_INTERVAL: Duration = Duration::from_secs(10);
 const RESCAN_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -39,6 +39,8 @@ impl Driver {
         self.report_interfaces(now);
 
         let is_rescan_due = now.since(self.housekeeping.last_rescan) >= RESCAN_INTERVAL;
+        // Whether sending from the advertised address has failed since the last time. That, or a new address that must
+        // be seen a second time, is a reason to look before the next rescan.
         let source_failed = core::mem::take(&mut self.sockets.source_failed);
         let address_may_be_stale = source_failed || self.address.awaits_confirmation();
         if is_rescan_due || address_may_be_stale {

@@ -57,7 +57,8 @@ use tasks::secrets::Preparing;
 use tasks::storing::Storing;
 use tasks::streams::Stream;
 
-/// How much of the read buffer streams and pipes use. The rest need not become resident.
+/// How many bytes of the read buffer are used for TCP connections and pipes. Only a large datagram touches the rest,
+/// which otherwise takes no memory.
 const READ_SIZE: usize = 8 * 1024;
 
 /// The agent, and everything that connects it to the operating system.
@@ -71,6 +72,7 @@ pub struct Driver {
     control: ControlSocket,
     /// All open connections and running children. An entry's index gives its mio token.
     slots: Slots<Slot>,
+    /// Which listening sockets may have input that is not read yet.
     backlog: Backlog,
     /// Asks the kernel whether a check's port has a listening socket. `None` if the kernel does not tell.
     listeners: Option<Listeners>,
@@ -156,6 +158,8 @@ impl Slot {
     fn deadline(&self) -> Option<Instant> {
         match self {
             Self::Stream(stream) => stream.deadline(),
+            // The agent enforces a check's timeout. This deadline only ends the reading of a response whose outcome is
+            // already known.
             Self::Attempt(attempt) => attempt.rest_until,
             Self::Client(_) => None,
             Self::Child(child) => child.deadline,
@@ -168,6 +172,7 @@ pub struct ConfigReader {
     /// Takes the configuration that a child has loaded, applies its log settings, and returns the changes for the agent.
     pub reload: Reloader,
     pub path: PathBuf,
+    /// The parsers that the daemon runs itself if a child cannot hand over its result.
     pub parsers: Parsers,
 }
 

@@ -1,7 +1,7 @@
 //! Has a child parse the configuration and the state file, so that the parsers take none of the daemon's memory.
 //!
-//! The child prints the result in a private form (`encoding/packed.rs`). Without that result the daemon runs the parser
-//! itself, which costs only memory.
+//! The child prints the result in the *packed* form (`encoding/packed.rs`), which only the same build can read. If the child
+//! fails at start-up, the daemon runs the parser itself. That works just as well, but takes more memory.
 //!
 //! At a reload, the child may be another build, whose packed form the daemon cannot read. It then prints a *recording*: the
 //! results of its file reads. The daemon parses those itself, and so still does not touch the disk.
@@ -44,8 +44,8 @@ packed! {
 impl Parsers {
     /// Loads the configuration. This blocks, so it is for start-up only.
     ///
-    /// Only the daemon's own attempt can refuse the file, because a child may fail where the daemon does not. For
-    /// example, it has another `/dev/stdin`.
+    /// If the child cannot load the file, the daemon tries itself, and only reports the error of its own attempt. The
+    /// child may fail where the daemon does not, for example if `path` is `/dev/stdin`.
     pub fn load_config(self, path: &Path) -> Result<Config, LoadError> {
         match ask_child::<Config>(ChildCommand::parse_config(path)) {
             Some(config) => Ok(config),
@@ -68,20 +68,24 @@ impl Parsers {
         // The child may be another build of picored, so it has printed a recording.
         let mut recording = Disk::replay(output);
         let config = (self.config)(path, &mut recording)?;
+        // In a replay, the result of the child's test comes from the recording, so the open log's path is not needed.
         Ok(NewConfig::try_log(config, "", &mut recording))
     }
 }
 
 impl NewConfig {
-    /// Tries the configuration's log file, unless that is `open_log`.
+    /// Tests whether the log file that `config` names can be opened, and keeps any error in `log_problem`. The test is
+    /// skipped if that file is `open_log`, the one already in use.
     pub fn try_log(config: Config, open_log: &str, disk: &mut Disk) -> Self {
         let log_problem = log::try_file(config.log.file.as_deref(), open_log, disk).err();
         Self { config, log_problem }
     }
 }
 
-/// Returns a text that changes when the program at `trampoline` is replaced. Without /proc, or under qemu-user, a child is
-/// started from the file on disk, and so may be another build than the daemon.
+/// Identifies the build of the program at `trampoline`, by a text that changes when that file is replaced.
+///
+/// Children normally start through /proc/self/exe, which is always the daemon's own build. Without /proc, or under
+/// qemu-user, they start from the file on disk, which an upgrade may have replaced.
 pub fn build_of(trampoline: &Path) -> Option<String> {
     let file = trampoline.metadata().ok()?;
     Some(format!("{VERSION} {} {}", file.ino(), file.mtime()))

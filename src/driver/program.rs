@@ -31,11 +31,14 @@ pub enum Program {
 pub fn path() -> PathBuf {
     let named = PathBuf::from(env::args_os().next().unwrap_or_default());
     let found = match named.components().count() {
-        // `replace` passes the path on in this form. The file there need not be the running program.
+        // An absolute path is taken as it is, even if an upgrade has put another program there. After a restart the
+        // path is always absolute, because `replace` passes it on as the first argument.
         _ if named.is_absolute() => Some(named),
+        // A bare name was found through `PATH`.
         1 => env::var_os("PATH").and_then(|folders| {
             env::split_paths(&folders).map(|folder| folder.join(&named)).find(|path| is_running_program(path))
         }),
+        // A relative path, such as `./picored`.
         _ => Some(named).filter(|path| path.is_file()),
     };
     let found = found.and_then(|path| std::path::absolute(path).ok());
@@ -49,21 +52,24 @@ pub fn name_process(path: &Path) {
     }
 }
 
+/// Whether the file at `path` is the program that this process runs.
 fn is_running_program(path: &Path) -> bool {
     let file = |path: &Path| path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
-    // Without /proc there is nothing to compare with.
+    // Without /proc there is nothing to compare with, so any existing file counts.
     file(path).is_some_and(|found| file(Path::new(RUNNING)).is_none_or(|running| found == running))
 }
 
-/// Executes `program` with the same arguments, which closes all descriptors but the standard ones. If the file on disk
-/// cannot be executed, the running program starts again. Returns only if that fails too.
+/// Replaces this process with `program`, with the same arguments. `path` is the result of [`path`]. All descriptors but
+/// the standard ones are closed. If the file on disk cannot be executed, the running program starts again. Returns only
+/// if that fails too.
 pub fn replace(program: Program, path: &Path) -> io::Error {
     // Without /proc, the file on disk is the only choice.
     if program == Program::Running && Path::new(RUNNING).exists() {
         return exec(Path::new(RUNNING), path);
     }
     let error = exec(path, path);
-    // The failed exec has reset SIGPIPE, which would kill the process if the log's reader is gone.
+    // The failed exec has reset SIGPIPE to its default, so logging to a pipe without a reader would kill the process.
+    // Catch the signal, and keep the handler for good.
     core::mem::forget(Signals::new([Signal::PIPE.as_raw()]));
     let text = format!("{}: {error}; restarting the current version instead", path.display());
     log::error(LogEvent::RestartFailed, &text);
@@ -71,6 +77,7 @@ pub fn replace(program: Program, path: &Path) -> io::Error {
     exec(Path::new(RUNNING), path)
 }
 
+/// Executes `program` with `called` as its first argument, by which it will find its own file.
 fn exec(program: &Path, called: &Path) -> io::Error {
     Command::new(program).arg0(called).args(env::args_os().skip(1)).exec()
 }

@@ -29,8 +29,8 @@ impl Driver {
         }
     }
 
-    /// Starts a reload. It restores the control socket first, so that HUP repairs the socket even if the configuration
-    /// is invalid.
+    /// Starts a reload. `client` has asked for it, or is `None` for HUP. The control socket's file is recreated first
+    /// if it is missing, so that HUP repairs it even if the configuration is invalid.
     pub(super) fn reload(&mut self, now: Instant, client: Option<ClientId>) {
         self.notify.reloading();
         self.restore_control(Level::Warn);
@@ -41,6 +41,7 @@ impl Driver {
     fn handle_stop_signal(&mut self, now: Instant, signal: i32) {
         if self.got_stop_signal {
             log::event(Level::Warn, LogEvent::Stop, &[("reason", "second-signal")], &"exiting at once");
+            // 128 plus the signal's number is how a shell reports a process that a signal has ended.
             self.end = Some(End::Exit(u8::try_from(128 + signal).unwrap_or(u8::MAX)));
             return;
         }

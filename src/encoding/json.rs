@@ -1,4 +1,5 @@
-//! The structs that serde_json reads: replies, requests, records and the state file.
+//! Helpers for reading and writing JSON, and the macro `objects!`. It declares the structs that the daemon reads from
+//! JSON, such as requests, replies and the state file.
 //!
 //! `#[derive(Deserialize)]` takes about 350 bytes of the binary for each field. `objects!` implements the same trait by
 //! overwriting the fields of a default value, which takes a fraction of that.
@@ -19,7 +20,7 @@ pub fn text(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// Like [`text`], in an empty buffer of the caller's choice.
+/// Like [`text`], but writes into `buffer`, which must be empty. That lets the caller choose its capacity.
 pub fn text_in(mut buffer: Vec<u8>, value: &impl Serialize) -> String {
     let _ = serde_json::to_writer(&mut buffer, value);
     String::from_utf8(buffer).unwrap_or_default()
@@ -30,13 +31,13 @@ pub fn is_comment(key: &str) -> bool {
     key.starts_with("//")
 }
 
-/// The members of an object, without the comments. Any other value has none.
+/// The keys and values of a JSON object, without the comments. There are none if the value is not an object.
 pub fn members(object: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let all = object.as_object().into_iter().flatten();
     all.map(|(key, value)| (key.as_str(), value)).filter(|(key, _)| !is_comment(key))
 }
 
-/// Serializes an iterator as a list, without holding all its items at once.
+/// Wraps a function that returns an iterator, and serializes the items as a list without holding them all at once.
 pub struct Each<F>(pub F);
 
 impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for Each<F> {
@@ -70,6 +71,8 @@ macro_rules! objects {
                 key: &str,
                 map: &mut M,
             ) -> Result<bool, M::Error> {
+                // The array's first element is the name given with `as` if there is one, and otherwise the field's
+                // name.
                 $(if key == [$($key,)? stringify!($field)][0] {
                     return $crate::encoding::json::read_value(map, &mut self.$field);
                 })+
@@ -110,8 +113,11 @@ impl<'de, T: Object> Visitor<'de> for Fields<'_, T> {
     }
 }
 
+/// A function that does the work of [`Object::read_field`].
 type ReadField<'a, M, E> = &'a mut dyn FnMut(&str, &mut M) -> Result<bool, E>;
 
+/// Calls `read_field` for each key of a JSON object, and fails if one of the `required` fields was not set. It is not
+/// generic over the struct, so all structs share its code.
 fn read_fields<'de, M: MapAccess<'de>>(
     map: &mut M,
     required: &[&'static str],
@@ -136,6 +142,7 @@ pub(crate) fn read_value<'de, M: MapAccess<'de>, T: Deserialize<'de>>(
     Ok(true)
 }
 
+/// Skips the value of an unknown key. Returns false, because no field was set.
 pub(crate) fn skip_value<'de, M: MapAccess<'de>>(map: &mut M) -> Result<bool, M::Error> {
     map.next_value().map(|IgnoredAny| false)
 }

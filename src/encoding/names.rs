@@ -1,6 +1,9 @@
 //! Enums whose variants have names in files, tags, replies or the log.
 
-/// Declares an enum together with the only table of its names.
+/// Declares an enum in which each variant has a name, as in `pub enum Change { Install = "install", Use = "use", }`.
+///
+/// The enum gets the lists `ALL` and `NAMES`, and `as_str` and `parse` to convert between them. `Display` and serde use
+/// the names too. The packed form, in which a child hands values to the daemon, uses the variant's position.
 macro_rules! names {
     ($(#[$meta:meta])* $vis:vis enum $enum:ident { $($(#[$doc:meta])* $variant:ident = $name:literal,)+ }) => {
         $(#[$meta])*
@@ -76,9 +79,11 @@ pub trait Named: Copy {
     /// The variant whose name has this position in `NAMES`.
     fn at(position: usize) -> Self;
     fn name(self) -> &'static str;
+    /// The variant with this name.
     fn named(name: &str) -> Option<Self>;
 }
 
+/// The position of `name` in `names`. All enums share this function, which keeps the program small.
 pub(crate) fn position(names: &[&str], name: &str) -> Option<usize> {
     names.iter().position(|known| *known == name)
 }

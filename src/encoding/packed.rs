@@ -1,6 +1,6 @@
 //! The form in which a child hands a parsed value to the daemon, so that the daemon needs no parser for it.
 //!
-//! It is a row of numbers and byte strings, without names. Only the same build can read it, so it is never stored or sent
+//! It is a sequence of numbers and byte strings, without names. Only the same build can read it, so it is never stored or sent
 //! to a peer. It may hold secrets, so it is never logged either.
 //!
 //! `packed/macros.rs` implements [`Pack`] for our own types, and `packed/standard.rs` for those of the standard library.
@@ -13,6 +13,7 @@ pub(crate) use macros::packed;
 /// Every packed value starts with this text, and the reader refuses any other.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// Packs `value`, preceded by this program's version.
 pub fn write(value: &impl Pack) -> Vec<u8> {
     let mut packer = Packer(Vec::new());
     packer.bytes(VERSION.as_bytes());
@@ -40,8 +41,9 @@ pub fn reads_back<T: Pack + PartialEq>(value: &T) -> bool {
 pub trait Pack: Sized {
     fn pack(&self, packer: &mut Packer);
 
-    /// Reads a value. On bad input it calls [`Unpacker::fail`] and returns any value. Returning early would take code
-    /// at every field to drop the fields before it.
+    /// Reads a value. On bad input it calls [`Unpacker::fail`] and returns a placeholder, which [`read`] then discards.
+    /// It does not return a `Result`, because an early return after each field would need code to drop the fields read
+    /// so far, and make the daemon larger.
     fn unpack(unpacker: &mut Unpacker<'_>) -> Self;
 }
 
@@ -105,7 +107,7 @@ impl<'a> Unpacker<'a> {
         0
     }
 
-    /// Reads a position in `choices`, which must not be empty.
+    /// Reads an index, and returns that item of `choices`, which must not be empty.
     pub fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[self.number(choices.len() as u64 - 1) as usize]
     }
@@ -122,12 +124,14 @@ impl<'a> Unpacker<'a> {
         self.or_fail(text.ok(), "")
     }
 
-    /// Reads the length of a list. Each item takes at least a byte, so bad input cannot ask for endless memory.
+    /// Reads the length of a list or a byte string. Each item takes at least a byte, so a length beyond the remaining
+    /// input is a failure. That keeps bad input from causing a huge allocation.
     fn length(&mut self) -> usize {
         let length = self.number(usize::MAX as u64) as usize;
         self.or_fail((length <= self.rest.len()).then_some(length), 0)
     }
 
+    /// Returns the value. If there is none, records a failure and returns `placeholder`.
     fn or_fail<T>(&mut self, value: Option<T>, placeholder: T) -> T {
         if value.is_none() {
             self.fail();

@@ -1,8 +1,10 @@
-//! The clock that dates the history. One server whose own clock is wrong uses that of the others.
+//! Chooses the clock that dates the history, so that one server with a wrong clock uses that of the others.
 //!
-//! Each server compares its machine's clock with those of two peers, and follows the one that most of them agree with. That
-//! is the *cluster's time*. Every clock is kept as an offset from this process's own time, so a reading does not grow
-//! stale.
+//! Each server compares its machine's clock with those of two peers, and follows the one that most of the three agree
+//! with. That is the *cluster's time*.
+//!
+//! Each clock is stored as its difference from the time that this process keeps itself. That difference stays the same
+//! as time passes, so an old reading is still valid.
 
 use std::rc::Rc;
 
@@ -13,11 +15,12 @@ pub const SKEW_MAX: u32 = 2 * TOLERANCE as u32;
 /// The number of peers whose clocks are compared. With this server's own, they can outvote one wrong clock.
 pub const PEERS: usize = 2;
 
+/// The clock that this server follows, and the peers' clocks that it was chosen from.
 #[derive(Default)]
 pub struct Clock {
     /// The cluster's time minus this process's, in seconds.
     pub offset: i64,
-    /// The last readings of different peers.
+    /// The latest reading from each of at most [`PEERS`] peers, with the peer's name. The newest comes first.
     pub peers: Vec<(Rc<str>, ClockReading)>,
 }
 
@@ -31,13 +34,15 @@ pub struct ClockReading {
 }
 
 impl Clock {
+    /// Stores a reading of the clock of the peer `node`. It replaces an earlier one of that peer, or else the oldest.
     pub fn handle_reading(&mut self, node: Rc<str>, reading: ClockReading) {
         self.peers.retain(|(known, _)| *known != node);
         self.peers.insert(0, (node, reading));
         self.peers.truncate(PEERS);
     }
 
-    /// Follows the clock that most agree with, or else the one that has been steady for longest.
+    /// Sets `offset` to follow the clock that most readings agree with. In a tie, the clock with the earliest
+    /// `steady_since` wins. `own` is the reading of this machine's clock.
     pub fn vote(&mut self, own: ClockReading) {
         let readings = self.peers.iter().map(|(_, reading)| *reading).chain([own]);
         let best = readings.clone().max_by_key(|candidate| {

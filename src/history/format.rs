@@ -5,8 +5,8 @@
 //! observation, and `span_format.rs` turns it into numbers.
 //!
 //! Version 0.4 reads the first five fields and ignores the rest. So the fifth has each span in a *basic* form of six
-//! numbers that it understands. The sixth has the *full* form, with a seventh number, of the spans that the basic form
-//! cannot express.
+//! numbers that it understands. A span that the basic form cannot express is written to the sixth field too, in its
+//! *full* form of seven numbers.
 
 use core::fmt;
 
@@ -32,6 +32,7 @@ impl Row {
             return None;
         }
 
+        // The full forms replace the basic ones. Version 0.4 does not write this field.
         for span in groups(fields.next().unwrap_or_default(), read_full_span)? {
             row.overwrite_span(span);
         }
@@ -52,6 +53,7 @@ impl Row {
         hash.hash()
     }
 
+    /// Whether the names have a plausible length, and the sums and spans are in order without overlap.
     fn is_valid(&self) -> bool {
         self.app.len().max(self.node.len()) <= 8 * NAME_MAX
             && self.sums.is_sorted_by(|a, b| a.start < b.start)
@@ -69,6 +71,7 @@ impl fmt::Display for Row {
         }
 
         f.write_str("\t")?;
+        // The fifth field: the basic forms.
         for &span in &self.spans {
             if let Some(observation) = basic_form(span.observation) {
                 f.write_str(join(&mut buffer, &span_numbers(Span { observation, ..span })[..6]))?;
@@ -76,6 +79,7 @@ impl fmt::Display for Row {
         }
 
         f.write_str("\t")?;
+        // The sixth field: the full forms, where the basic form is missing or has lost something.
         for &span in &self.spans {
             if basic_form(span.observation) != Some(span.observation) {
                 f.write_str(join(&mut buffer, &span_numbers(span)))?;

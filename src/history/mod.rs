@@ -20,9 +20,11 @@ use serde::Serialize;
 use crate::encoding::json::objects;
 
 objects! {
-    /// What the daemon knows and the file does not. It is a child's input, and the reply to the request `history`.
+    /// The part of the history that the daemon has in memory, and has not written to the file yet. It is the input of
+    /// the child that writes the file, and the reply to the control request `history`.
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct Pending requires file {
+        /// The path of the history's file.
         pub file: String,
         /// The current time by the cluster's clock.
         pub now: u32,
@@ -36,6 +38,7 @@ objects! {
         /// The cluster's time minus the daemon's, in seconds. All times here except `now` are by the daemon's clock, and
         /// need this added.
         pub offset: i64,
+        /// The settings of the status page, if one is to be written.
         pub page: Option<Page>,
     }
 
@@ -50,15 +53,18 @@ objects! {
     /// The setting `status_page`.
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct Page {
+        /// The folder into which the page is written.
         pub folder: String,
-        /// Whether the public page shows the real names of the apps. Otherwise it numbers them, and likewise the servers.
+        /// Whether the public page shows the real names of the apps. Otherwise it numbers them.
         pub names_apps: bool,
+        /// Whether the public page shows the real names of the servers. Otherwise it numbers them.
         pub names_servers: bool,
     }
 }
 
 impl Pending {
-    fn cluster_time(&self, process_time: u32) -> u32 {
-        i64::from(process_time).saturating_add(self.offset).try_into().unwrap_or(0)
+    /// Converts a time by the daemon's clock to the cluster's clock.
+    fn cluster_time(&self, daemon_time: u32) -> u32 {
+        i64::from(daemon_time).saturating_add(self.offset).try_into().unwrap_or(0)
     }
 }

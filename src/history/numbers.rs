@@ -1,12 +1,14 @@
-//! Lists of numbers as text. A large history has half a million, for which `write!` and `parse` take too long.
+//! Writes and reads lists of numbers as text. A large history has half a million numbers, and `write!` and `parse`
+//! would be too slow for that many.
 
 use crate::limits::HISTORY_SUMS_MAX;
 
-/// Holds seven numbers and their separators.
+/// Room for seven numbers of up to ten digits, each with a space after it.
 pub(super) type Buffer = [u8; 77];
 
 /// Writes up to seven numbers, each followed by a space.
 pub(super) fn join<'a>(buffer: &'a mut Buffer, numbers: &[u32]) -> &'a str {
+    // Fill the buffer from its end, because division gives the last digit first.
     let mut at = buffer.len();
     for mut number in numbers.iter().rev().copied() {
         at -= 1;
@@ -23,11 +25,13 @@ pub(super) fn join<'a>(buffer: &'a mut Buffer, numbers: &[u32]) -> &'a str {
     str::from_utf8(&buffer[at..]).unwrap_or_default()
 }
 
-/// Reads numbers that are each followed by a space, and makes an item of every `N`.
+/// Reads numbers that are each followed by a space, and calls `item` on each group of `N` of them. Returns `None` if
+/// the text is malformed, if `item` refuses a group, or if there are more groups than a row of the history can have.
 pub(super) fn groups<const N: usize, T>(text: &str, item: fn([u32; N]) -> Option<T>) -> Option<Vec<T>> {
-    // musl maps and unmaps memory for most steps of a growing vector.
+    // Allocate once. With musl's allocator, a growing vector costs system calls at most steps.
     let mut items = Vec::with_capacity(text.bytes().filter(|&byte| byte == b' ').count() / N);
     let mut group = [0_u32; N];
+    // How many numbers of the current group are complete.
     let mut count = 0;
     let mut is_in_number = false;
 

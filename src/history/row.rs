@@ -9,9 +9,12 @@
 
 use super::span::{Observation, Span};
 
+/// An hour in seconds.
 pub const HOUR: u32 = 3600;
+/// A day in seconds.
 pub const DAY: u32 = 24 * HOUR;
 
+/// The history of one app on one server, or of a whole site. Times are Unix seconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Row {
     pub app: String,
@@ -19,24 +22,29 @@ pub struct Row {
     pub node: String,
     /// The time at which the sums end and the spans begin.
     pub summed: u32,
+    /// The sums, oldest first.
     pub sums: Vec<Sum>,
     /// The spans, in order and without overlap. A few single seconds before `summed` are kept too. They show when the
     /// server entered or left DNS, which still matters while resolvers have the old answer in their caches.
     pub spans: Vec<Span>,
 }
 
-/// The seconds of one hour, or of one day (UTC) once that is over 25 hours ago. In a merge, the greater sum counts.
+/// The totals of one hour, or of one day (UTC) once that is over 25 hours ago. Of two sums for the same period, a merge
+/// keeps the greater one, so the order of the fields matters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Sum {
+    /// The start of the hour or day.
     pub start: u32,
     /// Decides which of two sums wins a merge. It is greater for a sum of more observations, or of more reliable ones.
     pub weight: u32,
     /// What the failures have cost the visitors, as the time for which the whole site would have been down. Ten seconds
     /// down with half of the visitors count as 5,000 ms.
     pub lost_ms: u32,
+    /// The seconds in which requests failed.
     pub down: u32,
     /// The seconds in maintenance, or after leaving the cluster.
     pub planned: u32,
+    /// The seconds in which requests succeeded.
     pub up: u32,
 }
 
@@ -55,7 +63,7 @@ impl Row {
         self.insert(span, |_old, new| new);
     }
 
-    /// The spans between these times, as far as they are in no sum.
+    /// The spans between these times, cut to fit. Time before `summed` is left out, because the sums cover it.
     pub(super) fn spans_between(&self, from: u32, to: u32) -> impl Iterator<Item = Span> {
         self.spans.iter().filter_map(move |span| span.within(from.max(self.summed), to))
     }
@@ -65,6 +73,7 @@ impl Row {
         Some(self.spans_between(time.checked_sub(1)?, time).next()?.observation)
     }
 
+    /// The time at which the row's last span or sum ends.
     pub(super) fn end(&self) -> u32 {
         self.spans.last().map_or(0, |span| span.to).max(self.summed)
     }
@@ -76,6 +85,7 @@ impl Row {
         let end = self.spans.partition_point(|old| old.from <= new.to).max(first);
 
         let mut replacement = Vec::new();
+        // The time up to which `new` has been put into `replacement`.
         let mut done_until = 0;
         for old in &self.spans[first..end] {
             // In order: the old span before `new`, `new` in the gap before the old span, their overlap, and the old span
@@ -108,7 +118,8 @@ impl Sum {
     }
 }
 
-/// The start and the end of the hour or day whose sum has the time `at`.
+/// The start and the end of the period that contains the time `at`. A period is the hour or the day that one sum
+/// covers.
 pub(super) fn period(at: u32, now: u32) -> (u32, u32) {
     // The last 25 hours have a sum for each hour, and earlier time has one for each day. The day in which the hourly sums
     // begin is cut short there.

@@ -19,22 +19,25 @@ pub struct Span {
     pub observation: Observation,
 }
 
-/// What a node knows about one app on one server, or about a site. Of two observations of the same second, the greater
-/// one counts, so the order of the fields is the merge rule.
+/// What a node knows about one app on one server, or about a site. Of two observations of the same second, merging
+/// keeps the greater one. The fields are compared from the first to the last, so their order matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Observation {
     pub authority: Authority,
     pub state: State,
-    /// The share of requests that failed while the server still answered others. Only its own node measures that.
+    /// How many of a thousand requests failed, while the server still answered the others. Only the node on that server
+    /// measures this.
     pub failed_permille: u16,
-    /// Set if the app is down and its web server passes the visitors on. Only its own node knows that.
+    /// Set if the app is down and its web server passes the visitors on to another server. Only the node on that server
+    /// knows this.
     pub is_handed_over: bool,
-    /// The number of published servers if this is one of them, and otherwise 0. So the server gets one in that many
-    /// visitors. It is `None` if that was not recorded.
+    /// The number of published servers if this is one of them, and otherwise 0. With 3, for example, this server gets a
+    /// third of the visitors. It is `None` if the number was not recorded.
     ///
     /// For a whole site, it is 1 while the visitors are sent to none of its servers, so that all of them count as lost.
     pub published: Option<u16>,
-    /// The TTL of the server's address. It is looked up only if the server is published and not healthy.
+    /// The TTL of the server's address, in seconds. It is looked up only if the server is published and not healthy,
+    /// and is otherwise 0.
     pub ttl: u32,
 }
 
@@ -42,7 +45,7 @@ names! {
     /// How reliable an observation is.
     #[derive(PartialOrd, Ord)]
     pub enum Authority {
-        /// No node was running. The observation was concluded after a reboot.
+        /// Nobody observed this time. It was filled in after a reboot, for the time in which the machine was off.
         Inferred = "inferred",
         /// The node had no majority, so it may have been cut off.
         Alone = "alone",
@@ -73,10 +76,11 @@ names! {
         PartlyDown = "partly down",
         /// The app's checks fail.
         Down = "down",
-        /// The checks pass again, but the node still announces the app as down, until the time of the setting `hold_up` is
-        /// over.
+        /// The checks pass again, but the node still announces the app as down. It does so for the time in the setting
+        /// `hold_up`.
         Recovered = "recovered",
-        /// The server fails some requests. It overrules `Down`, which is all that some peers see.
+        /// The server fails some requests. Some peers see such a server only as `Down`, so this more exact state
+        /// overrules that.
         Flaky = "flaky",
         /// The node runs, but the app cannot be reached from outside.
         Unreachable = "unreachable",
@@ -118,19 +122,20 @@ impl Observation {
         matches!(self.state, State::Up | State::Recovered) && self.failed_permille == 0
     }
 
-    /// Whether the server's address may be removed next, after which the TTL decides what visitors lose.
+    /// Whether `ttl` must be looked up: the server is published and not healthy. Its address may be removed soon, and
+    /// the TTL then says for how long visitors still come to it.
     pub fn needs_ttl(self) -> bool {
         self.is_published() && !self.is_healthy()
     }
 
-    /// The observation as it is stored: a healthy server has a [`rounded_count`].
+    /// The observation as it is stored. For a healthy server, `published` is rounded with [`rounded_count`].
     pub fn rounded(self) -> Self {
         if self.is_healthy() { Self { published: self.published.map(rounded_count), ..self } } else { self }
     }
 }
 
 impl State {
-    /// Whether every request fails.
+    /// Whether all of a span with this state counts as failed.
     pub fn fails(self) -> bool {
         matches!(self, Self::Off | Self::PartlyDown | Self::Down | Self::Unreachable | Self::Failed)
     }
@@ -139,13 +144,14 @@ impl State {
         matches!(self, Self::OnStandby | Self::ReadOnly)
     }
 
+    /// Whether the operator has taken the server out of service on purpose.
     pub fn is_planned(self) -> bool {
         matches!(self, Self::Left | Self::Maintenance | Self::Off)
     }
 }
 
-/// Rounds a large number of published servers up to a power of two. The number is part of each observation, so with the
-/// exact one, every failure among many servers would begin a new span for all the others.
+/// Rounds a large number of published servers up to a power of two, such as 11 to 16. The number is part of each
+/// server's observation. If it were exact, each server that leaves DNS would begin a new span for all the others.
 pub(super) fn rounded_count(servers: u16) -> u16 {
     if servers <= EXACT_COUNT_MAX { servers } else { servers.checked_next_power_of_two().unwrap_or(servers) }
 }

@@ -1,8 +1,8 @@
 //! Adds to the outcome of an HTTPS request what the operator should know: where a redirect leads, when the certificate
 //! expires, and that the server wants a client certificate.
 //!
-//! A request checks the local app, or is a *probe* of another server. The outcomes of probes are compared between
-//! servers, so the text of a failed probe gets no advice.
+//! A request checks the local app, or is a *probe* of another server. The texts of failed probes are compared between
+//! servers, so no advice is added to those.
 
 use super::certificate::Certificate;
 use super::client_cert::ClientCert;
@@ -12,7 +12,8 @@ use ring::digest;
 use rustls::ClientConnection;
 use rustls::pki_types::UnixTime;
 
-/// Adds the expiry to an outcome that has one, and the missing client certificate to a failure.
+/// Adds what the operator should know about certificates: when the server's expires, or that the server has asked for a
+/// client certificate and none is configured.
 pub(super) fn with_certificate_advice(
     outcome: Outcome,
     tls: &Tls,
@@ -22,9 +23,12 @@ pub(super) fn with_certificate_advice(
     let text = outcome.text();
     let lacks_client_cert = client_cert.is_missed() && !tls.is_probe;
     match &outcome {
+        // The check has passed, or only the body was not as expected. With the setting `any_certificate`, the expiry
+        // does not matter.
         Outcome::Pass(_) | Outcome::PassWith(..) | Outcome::Mismatch(..) if !tls.any_certificate => {
             with_expiry(outcome, session)
         }
+        // The request has failed, and the missing client certificate may be why.
         Outcome::Fail(_) | Outcome::Wrong(_) | Outcome::NoStatus(_) if lacks_client_cert => {
             let kind = if matches!(outcome, Outcome::Wrong(_)) { Outcome::Wrong } else { Outcome::Fail };
             kind(format!("{text}; the server asks for a client certificate: set \"client_cert\"").into())
@@ -33,7 +37,8 @@ pub(super) fn with_certificate_advice(
     }
 }
 
-/// Adds the certificate's expiry and hash to the remarks. The text of a pass also mentions the expiry.
+/// Adds the expiry and the hash of the server's certificate to the outcome's `Remarks`, the facts that a check reports
+/// beside its text. If the check has passed, the text mentions the expiry too.
 fn with_expiry(outcome: Outcome, session: &ClientConnection) -> Outcome {
     let Some([der, ..]) = session.peer_certificates() else { return outcome };
     let Some(certificate) = Certificate::parse(der) else { return outcome };

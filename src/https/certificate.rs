@@ -7,13 +7,17 @@ const UTC_TIME: u8 = 0x17;
 /// The object identifiers of the attributes that name an issuer best: common name, unit and organisation.
 const NAME_PARTS: [&[u8]; 3] = [&[0x55, 4, 3], &[0x55, 4, 11], &[0x55, 4, 10]];
 
+/// The fields of a certificate that picored needs.
 pub struct Certificate<'a> {
+    /// The name of the CA that has signed it, in DER.
     pub issuer: &'a [u8],
+    /// The certificate's own name, in DER.
     pub subject: &'a [u8],
     /// The value of subjectPublicKeyInfo.
     pub public_key: &'a [u8],
     /// The start of the validity, in Unix time.
     pub not_before: u64,
+    /// The end of the validity, in Unix time.
     pub not_after: u64,
 }
 
@@ -21,7 +25,8 @@ impl<'a> Certificate<'a> {
     pub fn parse(der: &'a [u8]) -> Option<Self> {
         // A certificate is a sequence whose first element is the signed part (tbsCertificate).
         let (_, signed) = elements(elements(der).next()?.1).next()?;
-        // The serial number and the signature's algorithm come first.
+        // Skip the optional version, the serial number and the signature's algorithm. The next fields are the issuer,
+        // the validity, the subject and the key.
         let mut fields =
             elements(signed).skip_while(|(tag, _)| *tag == VERSION).skip(2).map(|(_, value)| value);
         let issuer = fields.next()?;
@@ -78,11 +83,12 @@ pub fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     Some((tag, value, after))
 }
 
-/// Converts `YYMMDDHHMMSSZ` or `YYYYMMDDHHMMSSZ` to Unix time. A date before 1970 becomes 0.
+/// Converts a DER time, `YYMMDDHHMMSSZ` or `YYYYMMDDHHMMSSZ`, to Unix time. A date before 1970 becomes 0.
 fn time((tag, text): (u8, &[u8])) -> Option<u64> {
     let pair = |digits: &[u8]| core::str::from_utf8(digits).ok()?.parse::<u8>().ok().map(u64::from);
     let mut pairs = text.strip_suffix(b"Z")?.chunks(2).map(pair);
     let mut next = || pairs.next().flatten();
+    // A year of two digits is from 1950 to 2049.
     let year = match (tag, next()?) {
         (UTC_TIME, year @ ..50) => 2000 + year,
         (UTC_TIME, year) => 1900 + year,

@@ -1,6 +1,7 @@
 //! Says why a server's certificate is refused, and what the operator can do about it.
 //!
-//! Each text follows `certificate: ` in the outcome of a check, so "it" is the server's certificate.
+//! Each text follows `certificate: ` in the outcome of a check, so "it" is the server's certificate. Some texts advise
+//! `checks/https`. That is a check script that comes with picored, for the servers that the built-in TLS cannot check.
 
 use core::time::Duration;
 
@@ -12,7 +13,8 @@ use rustls::{CertificateError, Error, OtherError};
 /// The length in bytes at which a name in a message is cut, so that the advice still fits.
 const NAME_MAX: usize = 50;
 
-/// Returns the rest of a sentence about the certificate if it is not valid at the Unix time `now`.
+/// Checks that the certificate is valid at the Unix time `now`. The error is a sentence without its subject, such as
+/// `expired on …; renew it`.
 pub(super) fn check_dates(certificate: &Certificate<'_>, now: u64) -> Result<(), String> {
     let &Certificate { not_before, not_after, .. } = certificate;
     if now > not_after {
@@ -24,8 +26,8 @@ pub(super) fn check_dates(certificate: &Certificate<'_>, now: u64) -> Result<(),
     Ok(())
 }
 
-/// Says that no trusted root has issued the `last` certificate of a chain. `is_system` is false if the roots are in
-/// `ca_file`.
+/// Says that no trusted root has issued the `last` certificate of a chain. `is_system` is true if the roots are the
+/// system's, and false if they come from the setting `ca_file`.
 pub(super) fn unknown_issuer(last: &Certificate<'_>, is_system: bool) -> String {
     let name = last.issuer_name();
     let issuer = shortened(&name, NAME_MAX);
@@ -63,7 +65,7 @@ pub(super) fn flaw(error: &Error) -> String {
              certificate itself in \"ca_file\", or use checks/https"
         }
         InvalidPurposeContext { .. } => "it is not for servers; issue it with extendedKeyUsage=serverAuth",
-        // rustls does not export the type of these errors.
+        // rustls does not export the type of these errors, so they are recognised by their text.
         Other(OtherError(inner)) => match &*inner.to_string() {
             "UnsupportedCertVersion" => {
                 "it or an intermediate is X.509 version 1; issue it with subjectAltName, or use checks/https"
@@ -97,6 +99,7 @@ fn server_name_in(entry: &str) -> Option<&str> {
     Some(rest.trim_matches(['(', '"', ')']))
 }
 
+/// Formats a Unix time as in `2026-11-23 at 02:41 UTC`.
 fn date(unix: u64) -> String {
     let text = rfc3339(Duration::from_secs(unix));
     format!("{} at {} UTC", &text[..10], &text[11..16])

@@ -1,4 +1,5 @@
-//! The certificate that the check shows if the server asks for one.
+//! The client certificate that an HTTPS check sends if the server asks for one. It comes from the setting
+//! `client_cert`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,9 +18,12 @@ const UNSUPPORTED: &str = "its key is of an unsupported kind, such as P-521; use
                            2048, 3072 or 4096 bits";
 const MISMATCH: &str = "its key does not match the certificate; use the key that belongs to it";
 
+/// Gives rustls the client certificate during the handshake, and notes whether the server has asked for one.
 #[derive(Debug)]
 pub struct ClientCert {
+    /// The certificate with its chain and its private key. `None` if none is configured.
     key: Option<Arc<CertifiedKey>>,
+    /// Whether the server has asked for a certificate.
     was_asked: AtomicBool,
 }
 
@@ -40,18 +44,22 @@ impl ClientCert {
     }
 }
 
-/// Pairs the file's first key with its certificate, and puts that first in the chain. `CertifiedKey::from_der` would
-/// refuse X.509 version 1, which servers accept.
+/// Finds the certificate that belongs to the file's first private key, and moves it to the front of the chain.
+///
+/// `CertifiedKey::from_der` is not used, because it refuses certificates of X.509 version 1, which servers accept. If
+/// the key or its certificate is missing, the error is the `key_flaw` or `certificate_flaw`, which says why a part of
+/// the file was skipped.
 fn pair(contents: CertificatesAndKeys, provider: &CryptoProvider) -> Result<CertifiedKey, &'static str> {
     let key = contents.keys.into_iter().next().ok_or(contents.key_flaw.unwrap_or(NO_KEY))?;
     let key = provider.key_provider.load_private_key(key).map_err(|_| UNSUPPORTED)?;
     let public_der = key.public_key().ok_or(UNSUPPORTED)?;
+    // Strip the outer DER tag and length, to get the form that `Certificate` has.
     let (_, public_key, _) = element(&public_der).ok_or(UNSUPPORTED)?;
     let mut chain = contents.certificates;
-    let own = chain.iter().position(|der| {
+    let index = chain.iter().position(|der| {
         Certificate::parse(der).is_some_and(|certificate| certificate.public_key == public_key)
     });
-    let own = chain.remove(own.ok_or(contents.certificate_flaw.unwrap_or(MISMATCH))?);
+    let own = chain.remove(index.ok_or(contents.certificate_flaw.unwrap_or(MISMATCH))?);
     chain.insert(0, own);
     Ok(CertifiedKey::new(chain, key))
 }
@@ -62,6 +70,7 @@ impl ResolvesClientCert for ClientCert {
         self.key.clone()
     }
 
+    /// Always true, even without a certificate. [`Self::resolve`] decides whether one is sent.
     fn has_certs(&self) -> bool {
         true
     }

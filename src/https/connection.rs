@@ -26,7 +26,8 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, Error};
 
-/// The request ends this much before the daemon's timeout, so that the reply can name the cause.
+/// How much earlier than the check's timeout a request gives up. Otherwise the daemon would kill this process before it
+/// can report the cause. For a short timeout, the margin is a tenth of it.
 const MARGIN_MAX: Duration = Duration::from_millis(250);
 
 /// The time for a request and its redirect together.
@@ -41,14 +42,18 @@ impl TimeLimit {
         Self { timeout, began: Instant::now() }
     }
 
+    /// The time that is left, without the margin. It is never zero, which a socket refuses as a timeout.
     fn left(self) -> Duration {
         let usable = self.timeout - MARGIN_MAX.min(self.timeout / 10);
         usable.saturating_sub(self.began.elapsed()).max(Duration::from_millis(1))
     }
 }
 
+/// How one request has ended.
 pub(super) enum RequestEnd {
+    /// The check has this outcome.
     Final(Outcome),
+    /// The server has sent a redirect that the check follows, with a further request to this target.
     Redirect(HttpTarget),
 }
 
@@ -121,6 +126,7 @@ fn connect(
     Ok(connection)
 }
 
+/// The outcome if the TCP connection cannot be made.
 fn connect_failure(error: &io::Error, target: &HttpTarget, limit: TimeLimit) -> Outcome {
     if lacks_resources(error) || is_handshake_only(target) {
         return untried(error_text(error));
@@ -135,8 +141,9 @@ fn connect_failure(error: &io::Error, target: &HttpTarget, limit: TimeLimit) -> 
     }
 }
 
+/// The outcome if the TLS handshake fails.
 fn handshake_failure(error: &io::Error, target: &HttpTarget, limit: TimeLimit) -> Outcome {
-    // rustls reports all errors of TLS as `InvalidData`.
+    // A test of only the handshake fails for errors of TLS alone, which rustls reports as `InvalidData`.
     if is_handshake_only(target) && error.kind() != ErrorKind::InvalidData {
         return untried(error_text(error));
     }

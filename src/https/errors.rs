@@ -1,4 +1,8 @@
-//! The errors of TLS, in words. rustls prints the names of its variants, so its own text is never shown.
+//! Explains the errors of TLS to the operator. rustls's own text is never shown, because it is only the name of an
+//! enum's variant.
+//!
+//! Some texts advise `checks/https`. That is a check script that comes with picored, for the servers that the built-in
+//! TLS cannot check.
 
 use std::io;
 
@@ -14,6 +18,7 @@ pub fn explain(error: &io::Error, target: &HttpTarget) -> Outcome {
     let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
         return Outcome::Fail(error_text(error).into());
     };
+    // If our own verifier has refused the certificate, the error already carries the outcome.
     if let Some(refusal) = refused::refusal(error) {
         return refusal;
     }
@@ -39,7 +44,7 @@ pub fn explain(error: &io::Error, target: &HttpTarget) -> Outcome {
         Error::AlertReceived(alert) => {
             format!("the server ended the connection with TLS alert {}; see its log", u8::from(*alert))
         }
-        // The chain has passed by now, so this is about the signature of the handshake.
+        // A refused chain was handled above, so this error is about the server's signature in the handshake.
         Error::InvalidCertificate(_) => {
             "certificate: its key is unsupported or not the server's; use P-256, P-384, or RSA from 2048 bits"
                 .into()

@@ -12,13 +12,16 @@ use crate::text::shortened;
 /// The size of the largest file that is read into memory. Debian's whole trust store has about 220 kB.
 const FILE_MAX: u64 = 4 << 20;
 
-const NONE: &str = "has no certificate in PEM or DER format; name a file with the line BEGIN CERTIFICATE";
+/// The error for a file without any certificate.
+const NO_CERTIFICATE: &str =
+    "has no certificate in PEM or DER format; name a file with the line BEGIN CERTIFICATE";
 
+/// An open file of certificates and keys.
 #[derive(Debug)]
 pub struct CertificateFile {
     file: File,
     pub metadata: Metadata,
-    /// What a message calls the file, before its path.
+    /// What a message calls the file, before its path, such as `"ca_file"` or `the trust store`.
     role: &'static str,
     path: Box<str>,
 }
@@ -47,11 +50,12 @@ impl CertificateFile {
         read.map_err(|error| self.complaint(&error_text(&error)))?;
         let contents = CertificatesAndKeys::parse(bytes);
         match contents.certificates.is_empty() {
-            true => Err(self.complaint(contents.certificate_flaw.unwrap_or(NONE))),
+            true => Err(self.complaint(contents.certificate_flaw.unwrap_or(NO_CERTIFICATE))),
             false => Ok(contents),
         }
     }
 
+    /// Formats an error about this file, as `ROLE PATH: WHY`.
     pub fn complaint(&self, why: &str) -> String {
         complaint(self.role, &self.path, why)
     }
@@ -59,5 +63,6 @@ impl CertificateFile {
 
 /// Formats an error about the file. A long path is shortened, so that the advice fits into [`REASON_MAX`] bytes.
 fn complaint(role: &str, path: &str, why: &str) -> String {
+    // The 3 is for the two spaces and the colon.
     format!("{role} {}: {why}", shortened(path, REASON_MAX.saturating_sub(role.len() + why.len() + 3)))
 }

@@ -23,8 +23,10 @@ const REQUEST: &str = "has a signing request; use the certificate that the CA ma
 #[derive(Default)]
 pub struct CertificatesAndKeys {
     pub certificates: Vec<CertificateDer<'static>>,
+    /// Why the last unusable certificate was skipped, if any was.
     pub certificate_flaw: Option<&'static str>,
     pub keys: Vec<PrivateKeyDer<'static>>,
+    /// Why the last unusable key was skipped, if any was.
     pub key_flaw: Option<&'static str>,
 }
 
@@ -33,7 +35,8 @@ impl CertificatesAndKeys {
         let mut contents = Self::default();
         let text_size = contents.add_der(&bytes).len();
         bytes.drain(..bytes.len() - text_size);
-        // PEM is ASCII. This removes byte order marks, also those that `cat` left in the middle, and decodes UTF-16.
+        // PEM is ASCII, so drop all other bytes and all NULs. That removes byte order marks, even in the middle of
+        // files that were joined with `cat`. It also turns UTF-16 into ASCII.
         if !bytes.is_ascii() || bytes.contains(&0) {
             bytes.retain(|byte| (1..0x80).contains(byte));
         }
@@ -45,16 +48,18 @@ impl CertificatesAndKeys {
     fn add_der<'a>(&mut self, mut rest: &'a [u8]) -> &'a [u8] {
         // Each item is a DER sequence (tag 0x30). The first element in it tells what kind of item it is.
         while let [0x30, length, after @ ..] = rest {
-            // Skip the bytes of the length: a first byte above 0x80 says how many more follow. This is done by hand,
-            // because PKCS#12 and PKCS#7 may leave their length open, which `element` refuses. `der` is then the whole
-            // rest.
+            // `value` begins at the sequence's content. A `length` above 0x80 says how many bytes of length come first.
+            // `element` is not used to skip them, because it refuses the open length that PKCS#12 and PKCS#7 may have.
             let value = after.get(usize::from(length.saturating_sub(0x80))..).unwrap_or_default();
+            // `der` is this one item, or all remaining bytes if `element` cannot tell its length.
             let (der, after) = rest.split_at(rest.len() - element(rest).map_or(0, |(.., after)| after.len()));
             match value {
-                // PKCS#12 begins with the version 3 (RFC 7292, 4), PKCS#7 with the identifier of a content type (RFC 2315,
-                // 7), and an encrypted key with a sequence that names its cipher (RFC 5208, 6).
+                // The patterns are a tag, a length and a value. The tag 2 is an integer, 6 an object identifier, and
+                // 0x30 a sequence. PKCS#12 begins with the version 3 (RFC 7292, 4).
                 [2, 1, 3, ..] => self.certificate_flaw = Some(PKCS12),
+                // PKCS#7 begins with the identifier of a content type (RFC 2315, 7).
                 [6, 9, ..] => self.certificate_flaw = Some(PKCS7_DER),
+                // An encrypted key begins with a sequence that names its cipher (RFC 5208, 6).
                 [0x30, _, 6, ..] => self.key_flaw = Some(PASSPHRASE),
                 _ if Certificate::parse(der).is_some() => self.certificates.push(der.to_vec().into()),
                 // A private key begins with its version number.
@@ -73,7 +78,8 @@ impl CertificatesAndKeys {
         let mut before = "";
         while let Some(piece) = pieces.next() {
             if let Some(label) = piece.strip_prefix("BEGIN ") {
-                // Other text on the line means that the block is commented out.
+                // The text before the dashes, on the same line. It may be the end of the previous block. Any other
+                // text, such as `#`, means that this block is commented out.
                 let margin = before.rsplit(['\n', '\r']).next().unwrap_or_default().trim();
                 if margin.is_empty() || margin.starts_with("END ") {
                     self.add_block(label, pieces.peek().unwrap_or(&""));
@@ -94,8 +100,8 @@ impl CertificatesAndKeys {
             ("TRUSTED CERTIFICATE", _) => self.certificate_flaw = Some(WITH_TRUST),
             ("CERTIFICATE REQUEST", _) => self.certificate_flaw = Some(REQUEST),
             (_, Some((kind, der))) => self.keys.extend(PrivateKeyDer::from_pem(kind, der)),
-            // The older form begins with the header `Proc-Type: 4,ENCRYPTED`, of which `body` has only the part before the
-            // dash.
+            // An encrypted key in the older form has an ordinary label, and begins with the header `Proc-Type:
+            // 4,ENCRYPTED`. `body` ends at the first dash, so it is then just `Proc`.
             _ if label == "ENCRYPTED PRIVATE KEY" || body.trim() == "Proc" => {
                 self.key_flaw = Some(PASSPHRASE)
             }

@@ -35,7 +35,7 @@ use trust::Trust;
 const USAGE: &str =
     "picored runs this program for each check of the kind \"https\". To try a check, run `picored doctor`.";
 
-/// `picored-https`. Returns the exit code.
+/// The entry point when this program is started as `picored-https`. Returns the exit code.
 pub fn main() -> u8 {
     let (text, code) = match std::env::args_os().nth(1) {
         None if !io::stdin().is_terminal() => return serve(),
@@ -49,7 +49,7 @@ pub fn main() -> u8 {
     code
 }
 
-/// Makes the request on standard input, and prints the reply. Returns the exit code.
+/// Reads the request from standard input, makes it, and prints the reply. Returns the exit code.
 pub fn serve() -> u8 {
     let mut answer = None;
     let text = run(&mut answer).unwrap_or_else(|failure| reply(&failure, None));
@@ -63,11 +63,13 @@ pub fn serve() -> u8 {
 /// asks for the server's raw answer ([`WITH_ANSWER`]), that is put into `answer`.
 fn run(answer: &mut Option<Vec<u8>>) -> Result<String, Outcome> {
     let mut text = String::new();
+    // The request consists of settings from the configuration file, so a few times that file's limit is enough.
     let _ = io::stdin().take(4 * CONFIG_FILE_MAX as u64).read_to_string(&mut text);
     if text.starts_with(WITH_ANSWER) {
         // A NUL separates the reply from the answer.
         *answer = Some(vec![0]);
     }
+    // `trusted` has the hashes of the certificate chains that earlier checks have verified.
     let (mut target, timeout, trusted) =
         parse_request(text.trim_start_matches(WITH_ANSWER)).ok_or_else(unreadable_request)?;
     let tls = &target.tls.clone().ok_or_else(unreadable_request)?;
@@ -79,12 +81,15 @@ fn run(answer: &mut Option<Vec<u8>>) -> Result<String, Outcome> {
 
     // Each redirect takes a new connection.
     loop {
-        // Each name may have a chain of its own, and a `Trust` verifies only one.
+        // A redirect leads to another name, which may have another certificate chain. A `Trust` verifies only one
+        // chain, so each connection gets a new one.
         let trust = Arc::new(Trust::open(tls, Trusted(trusted.0.clone()), algorithms).map_err(untried)?);
         let mut session = new_session(&target, provider.clone(), trust.clone(), client_cert.clone())?;
         match send_request(&mut session, &target, limit, answer.as_mut()) {
             Ok(RequestEnd::Redirect(next)) => target = next,
             Ok(RequestEnd::Final(outcome)) | Err(outcome) => {
+                // If the outcome was reached through a redirect, say so in it. The next check then goes straight to
+                // that name.
                 let outcome = redirect::noted(&target, outcome);
                 let outcome = with_certificate_advice(outcome, tls, &session, &client_cert);
                 return Ok(reply(&outcome, trust.newly_trusted()));
@@ -97,6 +102,7 @@ fn unreadable_request() -> Outcome {
     untried(format!("{PROGRAM} cannot read the request; install the version that came with picored"))
 }
 
+/// The outcome for a failure of the server.
 fn fail(text: String) -> Outcome {
     Outcome::Fail(text.into())
 }

@@ -20,6 +20,7 @@ impl fmt::Display for RefusedCertificate {
 
 impl core::error::Error for RefusedCertificate {}
 
+/// Wraps the outcome for a refused certificate in an error of rustls.
 pub fn refusal_error(outcome: Outcome) -> Error {
     CertificateError::Other(OtherError(Arc::new(RefusedCertificate(outcome)))).into()
 }

@@ -29,8 +29,8 @@ pub struct Trust {
     /// The roots to trust. `None` accepts any certificate.
     store: Option<TrustStore>,
     algorithms: WebPkiSupportedAlgorithms,
-    /// The chains that earlier children have verified. Each entry is `HASH FROM UNTIL`, with the Unix times between which
-    /// its roots are valid.
+    /// The chains that earlier children have verified. Each entry is `HASH FROM UNTIL`: the chain's hash, and the Unix
+    /// times between which its root certificates are valid.
     trusted: Trusted,
     /// The entry for the chain that this child has verified, for the daemon to remember.
     newly_trusted: OnceLock<String>,
@@ -42,11 +42,12 @@ impl Trust {
         Ok(Self { store, algorithms, trusted, newly_trusted: OnceLock::new() })
     }
 
-    /// The hash of the server's chain and the period of its roots, if it is valid and was not known to be.
+    /// The entry `HASH FROM UNTIL` for the daemon to remember, if the server's chain was new and has been verified.
     pub fn newly_trusted(&self) -> Option<&str> {
         self.newly_trusted.get().map(String::as_str)
     }
 
+    /// Checks the server's certificate: its dates, its chain up to a root in `store`, and that it is for `name`.
     fn verify(
         &self,
         store: &TrustStore,
@@ -65,8 +66,8 @@ impl Trust {
         let is_remembered = hash.as_ref().is_some_and(|hash| self.remembers(hash, now.as_secs()));
         if !is_remembered {
             let roots = store.roots_for(chain.own, &certificates, now.as_secs()).map_err(untried)?;
-            // A certificate that is itself in the store needs no chain. If it is self-signed, it usually claims to be
-            // a CA, and rustls would refuse it for that.
+            // `is_listed` means that the store has the server's certificate itself, which then needs no chain. rustls
+            // would usually refuse a self-signed one, because it claims to be a CA.
             if !roots.is_listed {
                 let algorithms = self.algorithms.all;
                 verify_server_cert_signed_by_trust_anchor(
@@ -129,7 +130,8 @@ impl ServerCertVerifier for Trust {
     ) -> Result<HandshakeSignatureValid, Error> {
         match self.store {
             Some(_) => verify_tls12_signature(message, own, signature, &self.algorithms),
-            // The signature of an unknown key proves nothing, and rustls cannot read old forms of certificates.
+            // Any certificate is accepted, so its key is not trusted, and a signature with that key would prove
+            // nothing. Verifying it would also fail for old forms of certificates that rustls cannot read.
             None => Ok(HandshakeSignatureValid::assertion()),
         }
     }
@@ -148,8 +150,9 @@ impl ServerCertVerifier for Trust {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         let mut schemes = self.algorithms.supported_schemes();
-        // ring cannot verify these two schemes, so they are offered only while any certificate is accepted. Otherwise a
-        // server with two keys might pick the one that cannot be verified.
+        // The crypto library `ring` cannot verify these two schemes. They are offered only if any certificate is
+        // accepted, because no signature is verified then. If they were always offered, a server with two keys might
+        // pick the one that cannot be verified.
         if self.store.is_none() {
             schemes.extend([SignatureScheme::ECDSA_NISTP521_SHA512, SignatureScheme::ED448]);
         }

@@ -1,7 +1,8 @@
 //! The root certificates that a check trusts: those in the setting `ca_file`, or else the system's.
 //!
-//! The file is read only once the server's chain of certificates has arrived. Only the roots that the chain names as an
-//! issuer are kept, and only if they are in date, because rustls ignores a root's dates.
+//! The file is read only after the server has sent its chain of certificates. Of its roots, we keep those that a
+//! certificate of the chain names as its issuer. We also drop the roots that are expired or not valid yet, because
+//! rustls does not check a root's dates.
 
 use core::ops::RangeInclusive;
 use std::os::unix::fs::MetadataExt;
@@ -15,14 +16,17 @@ use ring::digest;
 use rustls::pki_types::CertificateDer;
 use rustls::{Error, RootCertStore};
 
+/// The open file with the trusted root certificates.
 #[derive(Debug)]
 pub struct TrustStore {
     file: CertificateFile,
+    /// Whether the file is the system's, and not `ca_file`.
     is_system: bool,
 }
 
 /// The certificates that a server has sent.
 pub struct Chain<'a> {
+    /// The server's own certificate.
     pub own: &'a CertificateDer<'a>,
     pub intermediates: &'a [CertificateDer<'a>],
 }
@@ -40,6 +44,7 @@ impl<'a> Chain<'a> {
 
 /// The roots in the trust store that one chain can use.
 pub struct Roots {
+    /// Those of the roots that are valid now.
     pub in_date: RootCertStore,
     /// The Unix times at which all of `in_date` are valid.
     pub period: RangeInclusive<u64>,
@@ -65,6 +70,8 @@ impl TrustStore {
     /// Picks the roots for `chain`, which begins with the server's certificate `own`.
     pub fn roots_for(&self, own: &[u8], chain: &[Certificate<'_>], now: u64) -> Result<Roots, String> {
         let contents = self.file.read()?;
+        // `certificate_flaw` says why a part of the file could not be read. That part of `ca_file` may have been the
+        // root that is needed. It is reported only if no root is found.
         let file_flaw = if self.is_system { None } else { contents.certificate_flaw };
         let mut left_out = file_flaw.map(|flaw| format!("its issuer is not in \"ca_file\", which {flaw}"));
         let mut in_date = RootCertStore::empty();
@@ -89,8 +96,9 @@ impl TrustStore {
         Ok(Roots { in_date, period: from..=until, is_listed, left_out })
     }
 
-    /// Hashes everything that the verification of a chain depends on, except the roots' dates. The store counts by its
-    /// file's metadata, so that the file need not be read. Returns `None` if a certificate is malformed.
+    /// Hashes everything that the verification of a chain depends on, except the roots' dates. For the trust store it
+    /// hashes the file's metadata instead of its content, so that the file need not be read. Returns `None` if a
+    /// certificate is malformed.
     pub fn hash(&self, chain: &Chain<'_>, now: u64) -> Option<String> {
         let mut hash = digest::Context::new(&digest::SHA256);
         let file = &self.file.metadata;
@@ -112,6 +120,7 @@ impl TrustStore {
             ([only], _) if only.is_self_signed() => {
                 "it is self-signed; name it in \"ca_file\", or set \"any_certificate\"".into()
             }
+            // No usable root was found, and we know why one was left out.
             (_, Some(why)) if roots.in_date.is_empty() => why.clone(),
             ([.., last], _) if roots.in_date.is_empty() => unknown_issuer(last, self.is_system),
             _ => flaw(error),

@@ -1,9 +1,12 @@
-//! What a member's recent absences say about it. The hold rule and the deadtime rule use this.
+//! Remembers when a member was last absent, and in which way. The safety rules use this for a server's hold, and to
+//! decide whether a silent server leaves DNS early.
 //!
-//! An *absence* is a time of over 4 s in which the member did not answer. It is an *outage* if it lasted over 10 s, or the
-//! member was declared failed. It is a *pause* if the same process came back, as after a frozen virtual machine. One
-//! absence can be both. After an outage, a member waits longer to be published if it flaps. After a pause, it is not
-//! removed early.
+//! An *absence* is a time of over 4 s in which the member did not answer. It can be of two kinds, or both:
+//!
+//! - An *outage* lasted over 10 s, or the member was declared failed. If outages follow each other closely, the member
+//!   flaps, and waits longer before it is published again.
+//! - A *pause* ended with the same process coming back, as after a frozen virtual machine. If such a member falls
+//!   silent again, it is probably only pausing, so it is not removed from DNS early.
 
 use core::time::Duration;
 
@@ -16,11 +19,12 @@ pub const SILENCE_LONG: Duration = Duration::from_secs(10);
 /// How long after a pause a server is likely to pause again.
 const PAUSES_FOR: Duration = Duration::from_secs(3_600);
 
+/// The recent absences of one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Absences {
     /// When the last absence ended.
     pub returned: Option<Instant>,
-    /// When the last absence ended that the member's process survived, because the server had only paused or was cut off.
+    /// When the last pause ended. The member's process survived it, so the server was only frozen or cut off.
     pub paused: Option<Instant>,
     /// When the last outage ended.
     pub(super) recovered: Option<Instant>,
@@ -29,7 +33,8 @@ pub struct Absences {
 }
 
 impl Absences {
-    /// Records that the member is back after it was `away_for` so long. That is [`Duration::MAX`] if it had failed.
+    /// Records that the member answers again. `away_for` is how long it did not, or [`Duration::MAX`] if it was
+    /// declared failed. `is_new_process` says that picored was restarted there meanwhile.
     pub(super) fn handle_return(&mut self, now: Instant, away_for: Duration, is_new_process: bool) {
         if away_for <= ABSENCE_FROM {
             return;
@@ -46,14 +51,19 @@ impl Absences {
         if is_outage {
             self.recovered = Some(now);
         }
-        self.paused = (!is_new_process).then_some(now).or(self.paused);
+        if !is_new_process {
+            self.paused = Some(now);
+        }
     }
 
     /// Whether a new absence is probably just another pause. It is never so for a server that flaps.
     pub fn may_be_pausing(&self, now: Instant) -> bool {
-        self.paused.is_some_and(|at| now.since(at) < PAUSES_FOR) && !(self.flaps > 0 && self.had_outage(now))
+        let has_paused_recently = self.paused.is_some_and(|at| now.since(at) < PAUSES_FOR);
+        let is_flapping = self.flaps > 0 && self.had_outage(now);
+        has_paused_recently && !is_flapping
     }
 
+    /// Whether an outage ended so recently that another one would count as a flap.
     fn had_outage(&self, now: Instant) -> bool {
         self.recovered.is_some_and(|at| now.since(at) < flap::WINDOW)
     }

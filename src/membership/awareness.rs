@@ -1,4 +1,8 @@
-//! Lifeguard's local health: how much this node trusts its own failure detector (paper, section IV-A).
+//! How much this node trusts its own pings to detect failures.
+//!
+//! A node that is overloaded or has a bad network misses acks, and would wrongly suspect healthy members. So it keeps a
+//! score of its own trouble, and gives its probes more time while that is high. This is the *local health multiplier*
+//! from "Lifeguard: Local Health Awareness for More Accurate Failure Detection", section IV-A.
 
 use core::time::Duration;
 
@@ -12,7 +16,7 @@ pub struct Awareness {
 }
 
 impl Awareness {
-    /// Adds `delta`, within 0 to 7.
+    /// Adds `delta` to the score, which stays within 0 to 7. A positive `delta` is a sign of trouble at this node.
     pub fn apply(&mut self, delta: i32) {
         self.score = self.score.saturating_add_signed(delta).min(SCORE_MAX);
     }
@@ -21,7 +25,8 @@ impl Awareness {
         self.score
     }
 
-    /// LHA-Probe: scales `interval` by the score.
+    /// Stretches `interval` according to the score: 0 leaves it as it is, 1 doubles it, and 7 makes it eight times as
+    /// long.
     pub fn scale(&self, interval: Duration) -> Duration {
         interval * (self.score + 1)
     }

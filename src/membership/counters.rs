@@ -5,7 +5,7 @@ use core::fmt;
 use crate::limits;
 use crate::wire;
 
-/// Counters for `status -v`.
+/// The counters of gossip traffic that `status -v` shows. A *stream* is a TCP connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     pub packets_in: u64,
@@ -16,33 +16,49 @@ pub struct Counters {
     pub streams_out: u64,
     /// Undecodable input, indexed by [`crate::wire::Error::kind`].
     pub bad: [u64; 8],
-    /// Sources that `allow` does not name.
+    /// Packets, streams and announced members whose address the setting `allow` does not list.
     pub not_allowed: u64,
-    /// Refused at a limit (streams, relays, replies, members).
+    /// Input that was refused for one of the reasons in [`Refusal`].
     pub refused: u64,
     /// The limit that was hit most recently.
     pub last_refusal: Refusal,
+    /// Datagrams that this machine could not send.
     pub send_errors: u64,
 }
 
 /// Why well-formed input was refused. The text tells the operator which limit was hit and what to do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Refusal {
+    /// The member list is full.
     #[default]
     Members,
+    /// Too many TCP connections are open.
     Streams,
+    /// All TCP connections together hold too many received bytes.
     StreamBytes,
+    /// A peer's member list is too large.
     Exchange,
+    /// The queue of datagrams to send is full.
     Datagrams,
+    /// Too many members have asked this node to ping another for them.
     Relays,
+    /// This node was asked to ping an address that is no member's.
     NoMember,
+    /// One message that should be passed on does not fit into a datagram.
     UserMessage,
+    /// Another application in the cluster gossips too many messages.
     UserMessages,
+    /// Too many changes of the gossip keys wait to be stored.
     KeyQueries,
+    /// This node's answer to a Serf query is too large.
     Answer,
+    /// A node's name is too long.
     Name,
+    /// A member's tags are too long.
     Metadata,
+    /// An incarnation is too high. That is the number which a member raises to outdate earlier gossip about itself.
     Incarnation,
+    /// A Lamport time is too high. That is the counter which orders Serf's messages.
     LamportTime,
 }
 
@@ -110,7 +126,7 @@ impl Counters {
         self.last_refusal = why;
     }
 
-    /// Returns `is_within`, and counts a refusal if it is false.
+    /// Returns `is_within`, which says whether the input is within `limit`. If it is not, this counts a refusal.
     pub(super) fn check(&mut self, is_within: bool, limit: Refusal) -> bool {
         if !is_within {
             self.refuse(limit);
@@ -122,13 +138,14 @@ impl Counters {
         self.bad[error.kind()] += 1;
     }
 
-    /// Returns false, and counts a refusal, for an implausibly high incarnation. The accused node could never
-    /// refute it.
+    /// Returns false, and counts a refusal, for an implausibly high incarnation. A member that is called dead must
+    /// answer with a higher number, and could not if this one were near the maximum.
     pub(super) fn check_incarnation(&mut self, incarnation: u32) -> bool {
         self.check(incarnation <= limits::INCARNATION_MAX, Refusal::Incarnation)
     }
 
-    /// Returns false, and counts a refusal, for an implausibly high time. All later messages would look too old.
+    /// Returns false, and counts a refusal, for an implausibly high Lamport time. If it were accepted, all later
+    /// messages would look too old.
     pub(super) fn check_lamport_time(&mut self, ltime: u64) -> bool {
         self.check(ltime <= limits::LAMPORT_MAX, Refusal::LamportTime)
     }

@@ -1,5 +1,8 @@
-//! The broadcast queue. Each message is piggybacked on a limited number of outgoing packets, as in SWIM and
-//! memberlist's `TransmitLimitedQueue`.
+//! The queue of *broadcasts*, the messages that this node spreads by gossip.
+//!
+//! Each message is added to a limited number of outgoing packets and is then dropped, as in SWIM and in memberlist's
+//! `TransmitLimitedQueue`. A message has a *subject*, such as a member's name, and replaces any older message with the
+//! same subject.
 
 use core::cmp::Reverse;
 use core::hash::{BuildHasher, BuildHasherDefault, Hash};
@@ -10,18 +13,21 @@ use crate::limits::BROADCASTS_MAX;
 /// One encoded message.
 #[derive(Debug)]
 struct Broadcast {
-    /// The subject and then the message. A large cluster has one of these for each member, so they share an allocation.
+    /// The subject's bytes, followed by the message's. They share one allocation to save memory, because a large
+    /// cluster has a broadcast for each member.
     data: Box<[u8]>,
+    /// The number of bytes at the start of `data` that are the subject.
     subject_len: u32,
     /// The hash of the subject, which speeds up the search in `push`.
     hash: u64,
+    /// How often the message has been sent.
     sent: u32,
     /// Order of arrival.
     id: u64,
 }
 
 impl Broadcast {
-    /// A newer message with the same subject replaces this one.
+    /// Whether this message has the given subject.
     fn is_about(&self, subject: &str) -> bool {
         self.data[..self.subject_len as usize] == *subject.as_bytes()
     }
@@ -31,10 +37,12 @@ impl Broadcast {
     }
 }
 
-/// Messages are sent in this order: fewest transmissions, then longest, then newest. The vector is sorted in
-/// reverse, so the many insertions after a join move few elements.
+/// The queue. The messages that were sent least often go out first. Among those, longer ones come first, and then newer
+/// ones.
 #[derive(Debug)]
 pub struct Broadcasts {
+    /// The messages, with the next one to send at the end. New messages belong near that end, so the many insertions
+    /// after a join move few elements.
     queue: Vec<Broadcast>,
     next_id: u64,
     max: usize,
@@ -72,14 +80,14 @@ impl Broadcasts {
     /// Offers each message to `put`, which returns whether it had room. Drops messages that were sent `limit`
     /// times.
     pub fn take(&mut self, limit: u32, mut put: impl FnMut(&[u8]) -> bool) {
-        let mut any = false;
+        let mut has_sent_any = false;
         for broadcast in self.queue.iter_mut().rev() {
             if put(broadcast.bytes()) {
                 broadcast.sent += 1;
-                any = true;
+                has_sent_any = true;
             }
         }
-        if any {
+        if has_sent_any {
             self.queue.retain(|b| b.sent < limit);
             if self.queue.len() < self.queue.capacity() / 4 {
                 self.queue.shrink_to(2 * self.queue.len()); // release the memory after a burst
@@ -102,11 +110,13 @@ pub fn hash_of(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
 
+/// The key by which messages are sorted. A lower key is sent earlier.
 fn order(b: &Broadcast) -> (u32, Reverse<usize>, Reverse<u64>) {
     (b.sent, Reverse(b.bytes().len()), Reverse(b.id))
 }
 
-/// How often each message is sent: `mult * ceil(log10(members + 1))`, or `mult` times the digits of `members`.
+/// How often each message is sent: `mult` times the number of decimal digits in `members`. That equals memberlist's
+/// `mult * ceil(log10(members + 1))`.
 pub fn retransmit_limit(mult: u32, members: usize) -> u32 {
     mult * members.checked_ilog10().map_or(0, |log| log + 1)
 }

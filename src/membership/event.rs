@@ -2,7 +2,7 @@
 //!
 //! A *push/pull* is an exchange of member lists (*tables*) over TCP. A member *refutes* a suspicion by announcing that it
 //! is alive, with a higher *incarnation* number. A *relay* is a member that pings another one for us. *Records* say what a
-//! node's jobs have published.
+//! node's jobs have published. A *stream* is a TCP connection to another member.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -13,17 +13,18 @@ use crate::encoding::names::names;
 /// What happened in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A member is new, or is back after it had failed or left.
+    /// A member is new, or is back after it had failed or left. `returned` is true in the second case.
     Joined { node: Rc<str>, returned: bool },
-    /// A member did not answer a probe. `from` is the first accuser that this node heard of.
+    /// A member did not answer a probe. `from` is the first node that this one has heard suspecting it.
     Suspected { node: Rc<str>, from: Rc<str> },
     /// A suspect refuted the suspicion.
     Recovered { node: Rc<str> },
     /// A member was declared dead by the node `from`.
     Failed { node: Rc<str>, from: Rc<str> },
-    /// A member said goodbye, or it is dead and there is a leave intent about it.
+    /// A member has left on purpose. Either it said goodbye, or it is dead and Serf's gossip has announced that it
+    /// leaves.
     Left { node: Rc<str> },
-    /// A member's metadata changed.
+    /// A member's gossiped tags changed.
     Updated { node: Rc<str> },
     /// A member came back at another address.
     Moved { node: Rc<str>, from: SocketAddr, to: SocketAddr },
@@ -33,15 +34,19 @@ pub enum Event {
     Conflict { node: Rc<str>, addr: SocketAddr },
     /// A member of another cluster was refused.
     ForeignCluster { node: Rc<str>, cluster: Box<str>, addr: SocketAddr },
-    /// A member's long tags changed, or a peer supplied newer tags of a failed member. Serf has no such event.
+    /// A member's tags must be read again, although it has announced nothing. Either its *long tags* have changed,
+    /// which are too large for gossip and are fetched over TCP, or a peer has supplied newer tags of a failed member.
+    /// Serf has no such event.
     LastTags { node: Rc<str> },
     /// A push/pull listed an unknown failed member, which is now in the table.
     FoundFailed { node: Rc<str> },
-    /// A push/pull listed this node with different tags. They are outdated, or belong to a previous process.
+    /// A peer's table lists this node with other tags than it has, encoded in `meta`. They are outdated, or belong to a
+    /// previous process.
     OwnSeen { meta: Box<[u8]> },
-    /// This node refuted a claim about itself.
+    /// This node has refuted gossip about itself, such as a suspicion, and now has this incarnation.
     Refuted { incarnation: u32 },
-    /// A push/pull ended. One that a peer started is reported only if it failed.
+    /// A push/pull with `addr` ended. `join` is true if its purpose was to join the cluster. One that a peer started is
+    /// reported only if it failed.
     Synced { addr: SocketAddr, join: bool, error: Option<Box<str>> },
     /// A join target could not be looked up.
     NotResolved { host: Box<str>, error: Box<str> },
@@ -49,16 +54,17 @@ pub enum Event {
     UdpBlocked { node: Rc<str>, addr: SocketAddr },
     /// Direct pings get through again.
     UdpRestored { node: Rc<str> },
-    /// This node has heavy packet loss. See [`super::PacketLoss::Heavy`].
+    /// This node, whose name is `node`, has heavy packet loss. `only_peer` is set if the loss was measured with just
+    /// one peer, which may then be at fault instead. See [`super::PacketLoss::Heavy`].
     PacketLoss { node: Rc<str>, only_peer: Option<Rc<str>> },
-    /// The loss has been low for a while.
+    /// The packet loss has been low for a while.
     PacketLossOver,
     /// An operator's ping or join ended.
     Tried { id: TryId, result: Tried },
     /// The table is full, so `node` was refused.
     TableFull { node: Rc<str> },
-    /// A query asked for a key change; `changed` is false if there was nothing to do. Store the keys, then call
-    /// [`super::Membership::handle_keys_stored`] to answer the query.
+    /// A Serf query asked for a change of the gossip keys. `changed` is false if there was nothing to do. Store the
+    /// keys, then call [`super::Membership::handle_keys_stored`] to answer the query.
     KeysAsked {
         id: QueryId,
         change: KeyChange,
@@ -70,7 +76,8 @@ pub enum Event {
     },
     /// A query about keys was refused.
     KeysRefused { change: KeyChange, from: Rc<str>, error: Box<str> },
-    /// A peer asks for records, or with a `request` for the history. Answer with [`super::Membership::answer_records`].
+    /// A peer asks for this node's records if `request` is empty, and otherwise for its history of uptime. Answer with
+    /// [`super::Membership::answer_records`].
     RecordsRequested { id: StreamId, request: Box<[u8]> },
     /// The result of [`super::Membership::request_records`]. `answer` is `None` if the request failed or timed out.
     RecordsReceived { node: Rc<str>, is_history: bool, answer: Option<Vec<u8>> },
@@ -78,8 +85,11 @@ pub enum Event {
     LeaveDone,
 }
 
+/// Identifies a stream.
 pub type StreamId = u32;
+/// Identifies the look-up of a host name.
 pub type ResolveId = u32;
+/// Identifies a Serf query that waits for its answer.
 pub type QueryId = u32;
 
 /// What the driver should do for membership, besides sending datagrams.
@@ -109,8 +119,11 @@ pub enum StreamEvent<'a> {
 /// Why this machine could not send a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SendError {
+    /// There is no route, or the network is down.
     Unreachable,
+    /// This machine's firewall has refused it.
     NotPermitted,
+    /// The kernel is out of memory for packets.
     NoBuffers,
     Other,
 }
@@ -130,14 +143,15 @@ pub enum Tried {
 pub struct Pinged {
     pub node: Rc<str>,
     pub addr: SocketAddr,
+    /// The result of a direct ping over UDP.
     pub udp: Answer,
-    /// Through other members.
+    /// The result of the pings through relays.
     pub indirect: Answer,
     /// The relay whose ack came first.
     pub via: Option<Rc<str>>,
     /// The members that were asked to ping it for us.
     pub relays: Vec<Rc<str>>,
-    /// Includes the time to connect.
+    /// The result of a ping over TCP. Its time includes connecting.
     pub tcp: Answer,
 }
 

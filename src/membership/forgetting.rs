@@ -16,6 +16,7 @@ use crate::wire::Alive;
 /// Why a member is not forgotten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotForgotten {
+    /// No member has that name.
     Unknown,
     /// It is this node.
     Oneself,
@@ -24,11 +25,11 @@ pub enum NotForgotten {
 }
 
 impl Membership {
-    /// Forgets a failed or left member at an operator's request, and stops trying the entries of `join` that lead only to
-    /// it.
+    /// Forgets a failed or left member at an operator's request. This node also stops trying to join the addresses in
+    /// `join` that belong only to that member.
     ///
-    /// Returns whether the setting `members` or `join` names it, in which case the next start expects it again. An error
-    /// changes nothing.
+    /// Returns true if the setting `members` or `join` still names the member, so that picored will expect it again
+    /// after its next start. An error changes nothing.
     pub fn forget_member(&mut self, now: Instant, node: &str) -> Result<bool, NotForgotten> {
         let member = self.table.get(node).ok_or(NotForgotten::Unknown)?;
         if *node == *self.config.node {
@@ -39,23 +40,27 @@ impl Membership {
         }
         let is_expected = self.is_expected(member);
         let addr = member.addr;
+        // Leave a tombstone.
         self.retention.record_forgotten(now, member);
 
         self.begin_input(now);
         for join in &mut self.joins.targets {
             join.forget(addr);
         }
+        // Drop the pings that ask whether it is back.
         self.enquiries.retain(|enquiry| *enquiry.node != *node);
         self.forget(|m| *m.name == *node);
         self.finish_input(now);
         Ok(is_expected)
     }
 
-    /// Forgets the members that have been gone for `forget_after`. Runs whenever all members have been probed once.
+    /// Forgets the members that have been gone for `forget_after`. It is called each time this node has probed all
+    /// members.
     pub(super) fn forget_old(&mut self, now: Instant) {
         let expired: Vec<Rc<str>> =
             self.table.members().iter().filter(|m| self.is_overdue(now, m)).map(|m| m.name.clone()).collect();
-        // Peers may forget them a little later, and must not bring them back meanwhile.
+        // Leave tombstones. Peers may forget these members a little later, and their gossip must not bring them back
+        // meanwhile.
         for member in expired.iter().filter_map(|node| self.table.get(node)) {
             self.retention.record_forgotten(now, member);
         }
@@ -78,15 +83,18 @@ impl Membership {
         }
     }
 
-    /// Whether `member` is due to be forgotten.
+    /// Whether `member` has been gone for `forget_after`, and may be forgotten. A member that the configuration expects
+    /// is forgotten only if it has left on purpose, and not if it has failed.
     pub(super) fn is_overdue(&self, now: Instant, member: &Member) -> bool {
         self.is_dispensable(member)
             && now.since(member.since) > self.config.forget_after
             && (member.state == State::Left || !self.is_expected(member))
     }
 
-    /// Whether `member` is gone and no longer published. The node that removes an address must know whose it was, and an
-    /// operator must be able to forget that member by name.
+    /// Whether `member` is gone, and its address is no longer in DNS (see [`Self::set_kept`]).
+    ///
+    /// A member that is still published stays in the table for two reasons. The node that removes its address must know
+    /// whose address that is, and an operator must be able to name it in `picored forget`.
     fn is_dispensable(&self, member: &Member) -> bool {
         let Member { name, state, .. } = member;
         !state.is_running() && !self.retention.kept.contains(name) && *name != self.config.node
@@ -97,7 +105,8 @@ impl Membership {
         self.config.members.iter().any(|name| **name == *member.name) || self.joins.has_target_at(member.addr)
     }
 
-    /// Exempts these members from `forget_after`. An operator can still forget them.
+    /// Sets the members that are still published. They are not forgotten automatically, but an operator can forget
+    /// them.
     pub fn set_kept(&mut self, names: Vec<Rc<str>>) {
         self.retention.kept = names;
     }
@@ -113,6 +122,7 @@ impl Membership {
         let Some(tombstone) = tombstones.find(|tombstone| casts_doubt_on(now, tombstone, alive, addr)) else {
             return false;
         };
+        // `ask_now` allows one ping every few seconds.
         if ask_now(&mut tombstone.asked_at, now) {
             let node = tombstone.node.clone();
             self.enquire_revival(now, node, addr);
@@ -121,7 +131,8 @@ impl Membership {
     }
 }
 
-/// Whether the tombstone is in force, and `alive` says nothing that was not known when its member was forgotten.
+/// Whether `alive` may be old gossip about the tombstone's member. That is so if the tombstone is in force, and the
+/// message has the same address and no higher incarnation, the number that a member raises with each new announcement.
 fn casts_doubt_on(now: Instant, tombstone: &Tombstone, alive: &Alive<'_>, addr: SocketAddr) -> bool {
     let is_in_force = now < tombstone.until && !tombstone.answered;
     let is_same_member = *tombstone.node == *alive.node && tombstone.addr == addr;

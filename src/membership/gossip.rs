@@ -12,7 +12,8 @@ use crate::time::Instant;
 use crate::wire::stream::WireState;
 
 impl Membership {
-    /// Schedules gossip only while there are broadcasts and peers, so that an idle node does not wake up for it.
+    /// Sets the time of the next gossip. There is none unless broadcasts are waiting and a peer is running, so that an
+    /// idle node does not wake up for it.
     pub(super) fn arm_gossip(&mut self, now: Instant) {
         if !self.has_news() {
             self.outbox.next_gossip = None;
@@ -22,13 +23,16 @@ impl Membership {
         }
     }
 
-    /// Sends broadcasts to a few random members, which may include recently failed ones.
+    /// Sends broadcasts to a few random members. Those may include members that failed recently, which gives them the
+    /// chance to deny it.
     pub(super) fn gossip(&mut self, now: Instant) {
         self.outbox.last_gossip = now;
         let dead_time = self.config.timing.gossip_to_the_dead;
         let me = &self.config.node;
         let targets = self.table.pick(&mut self.rng, self.config.timing.gossip_nodes, |m| {
-            m.name != *me && m.wire_state() != WireState::Left && m.is_current(now, dead_time)
+            let has_said_goodbye = m.wire_state() == WireState::Left;
+            // `is_current` means that the member is running, or has been gone for at most `dead_time`.
+            m.name != *me && !has_said_goodbye && m.is_current(now, dead_time)
         });
         let targets: Vec<SocketAddr> = targets.iter().map(|m| m.addr).collect();
         for to in targets {
@@ -36,11 +40,14 @@ impl Membership {
         }
     }
 
-    /// Fills the packet with broadcasts: membership first, then Serf's intents, queries and events.
+    /// Fills the rest of the packet that is being built with broadcasts. News about members comes first, then Serf's
+    /// announcements of joins and leaves, and then Serf's queries and events.
     pub(super) fn piggyback(&mut self, now: Instant) {
+        // How often each broadcast is sent before it is dropped.
         let limit = retransmit_limit(self.config.timing.retransmit_mult, self.estimated_members(now));
         let (builder, envelope) = (&mut self.outbox.builder, &self.envelope);
         let mut put = |bytes: &[u8]| {
+            // The envelope is the label and the encryption, which take room in the packet too.
             let fits = bytes.len() <= builder.room(envelope);
             if fits {
                 builder.push(bytes);
@@ -52,6 +59,7 @@ impl Membership {
         self.queries.take(limit, &mut put);
     }
 
+    /// Whether any broadcast is waiting.
     pub(super) fn has_news(&self) -> bool {
         !self.outbox.broadcasts.is_empty() || !self.serf.broadcasts.is_empty() || !self.queries.is_empty()
     }

@@ -1,14 +1,17 @@
 //! Notices that this node reaches its peers while they cannot reach it, as after a change of its address.
 //!
-//! The sign is that the peers *accuse* it of being suspect or dead again and again, but never ping it.
-//! `refutation_source.rs` has what the peers do about such a node.
+//! The sign is that the peers *accuse* this node of being suspect or dead again and again, while none of their pings
+//! arrives, although they answer its own pings, its *probes*. `refutation_source.rs` has what the peers do about such a
+//! node.
 //!
-//! The node has three words for its advertised address. A ping from a peer ends all of them.
+//! The advertised address can then be in three states, which may overlap. A ping from a peer ends all of them.
 //!
-//! - *Unreachable*: peers run, and cannot reach it there. The cause may be a firewall or a changed address.
-//! - *Lost*: peers could not reach it there, and nothing shows that the address still leads here. An ack that was sent to
-//!   that address would show it, and so would the answer to a ping to itself. This outlasts the peers and a restart.
-//! - *Abandoned*: it is lost, and at some time since, no peer was running to test it.
+//! - *Unreachable*: peers are running, and cannot reach this node there. The cause may be a firewall or a changed
+//!   address.
+//! - *Lost*: peers could not reach this node there, and nothing shows that the address still leads to this machine. Two
+//!   things would show that: an ack that a peer has sent to that address, or the answer to this node's ping to itself.
+//!   The address stays lost when the peers stop, and when this node restarts.
+//! - *Abandoned*: the address is lost, and at some time since then, no peer was running to test it.
 
 use core::net::SocketAddr;
 
@@ -20,9 +23,10 @@ use crate::wire::{Claim, Ping};
 /// How many answered probes, each after an accusation, make a node conclude that it is unreachable.
 const ACCUSED_PROBES: u32 = 3;
 
-/// The payload of an ack to a picored that does not answer pings, if the ack goes to its advertised address.
+/// A payload of an ack. When a suspect or failed picored pings us, we answer to the address that the ping came from.
+/// This payload tells it that this was its advertised address, so that address still leads to it.
 const AT_ITS_ADDRESS: &[u8] = &[1];
-/// The payload of an ack to a picored that does not answer pings, if the ack goes to another address.
+/// The opposite of [`AT_ITS_ADDRESS`]: the ping came from another address than the advertised one.
 const ELSEWHERE: &[u8] = &[0];
 
 /// What has happened since a peer last pinged this node.
@@ -32,19 +36,20 @@ pub(super) struct Inbound {
     is_accused: bool,
     /// The number of answered probes that followed an accusation.
     accused_probes: u32,
-    /// The number of probes that only TCP has answered.
+    /// The number of probes that were answered over TCP, but not over UDP.
     tcp_probes: u32,
     /// See [`Membership::await_ping`].
     is_ping_awaited: bool,
-    /// The latest evidence says that the advertised address leads here.
+    /// Whether the latest evidence says that the advertised address still leads to this machine.
     pub has_address: bool,
     /// A peer that cannot ping this node has seen it send from another address.
     was_seen_elsewhere: bool,
-    /// This node has been without its address and without peers, or has restarted without its address.
+    /// Whether the address has been lost while no peer was running, or was already lost when this node started.
     pub has_abandoned: bool,
 }
 
 impl Inbound {
+    /// Takes gossip that calls a member suspect or dead, and notes whether it is about `me`, this node.
     pub fn handle_accusation(&mut self, claim: &Claim<'_>, me: &str) {
         self.is_accused |= claim.node == me;
     }
@@ -82,30 +87,35 @@ impl Membership {
         if is_unreached && !has_address { Some(self.config.advertise) } else { None }
     }
 
-    /// The lost address, if this node has to judge it alone. While peers run, they probe the address and decide about it,
-    /// so it is abandoned only once no peer runs. It stays abandoned when a peer returns, because a restarted peer has
-    /// forgotten what it had found.
+    /// This node's advertised address, if it is lost and this node cannot leave the decision about it to its peers.
+    ///
+    /// Running peers test the address themselves, so it becomes abandoned only once no peer runs. It stays abandoned
+    /// when a peer returns, because that peer may have restarted, and then no longer knows that the address was
+    /// unreachable.
     pub fn abandoned_address(&self) -> Option<SocketAddr> {
         let addr = self.lost_address()?;
         if self.inbound.has_abandoned || !self.has_running_peers() { Some(addr) } else { None }
     }
 
-    /// Takes the operator's word that an abandoned address leads here again, until a peer finds otherwise.
+    /// Assumes that an abandoned address leads here again, because the operator has forced an app up. A peer's ack can
+    /// still show otherwise.
     pub fn reclaim_address(&mut self) {
         self.inbound.has_address |= self.abandoned_address().is_some();
     }
 
-    /// The payload for an ack to `asker`. It tells a suspect or failed picored whether the ack went to its advertised
-    /// address. A Serf agent gets none, because it logs an error for any payload that is not a network coordinate.
+    /// The payload for an ack to `asker`, which is sent to the address `to`. It tells a suspect or failed picored
+    /// whether that is its advertised address. A Serf agent gets no payload, because it would log an error for it.
     pub(super) fn ack_payload(&self, asker: &str, to: SocketAddr) -> &'static [u8] {
         let Some(member) = self.table.get(asker) else { return &[] };
+        // Only picored has the version tag.
         if !member.has_stopped_answering() || !member.tags().has(Name::Version) {
             return &[];
         }
         if member.addr.ip().to_canonical() == to.ip().to_canonical() { AT_ITS_ADDRESS } else { ELSEWHERE }
     }
 
-    /// Makes [`Membership::awaits_ping`] true until the next ping from a peer.
+    /// Makes [`Membership::awaits_ping`] true until the next ping from a peer. A node that has lost the right to act
+    /// calls this, because it must then see that its peers can reach it.
     pub fn await_ping(&mut self) {
         self.inbound.is_ping_awaited = true;
     }
@@ -115,8 +125,9 @@ impl Membership {
         self.inbound.is_ping_awaited && self.running_peers().any(|peer| peer.state == State::Alive)
     }
 
-    /// Records that `node` has answered a probe by TCP. After several such answers, this fetches its table, because without
-    /// UDP nothing else shows that this node is accused.
+    /// Records that `node` has answered a probe over TCP. After several such answers, this fetches that peer's member
+    /// list. Accusations normally arrive over UDP, so while UDP is blocked, only the list shows that this node is
+    /// accused.
     pub(super) fn note_tcp_answer(&mut self, now: Instant, node: &str, payload: &[u8]) {
         self.inbound.handle_answered_probe(payload);
         self.inbound.tcp_probes = self.inbound.tcp_probes.saturating_add(1);
@@ -126,16 +137,19 @@ impl Membership {
         }
     }
 
-    /// Records that a peer has reached this node, and from which address it sends. A ping that names no node is ignored,
-    /// because it comes from `doctor`, which may have been given another address.
+    /// Records that a peer's ping has reached this node, and from which address that peer sends.
     pub(super) fn note_ping(&mut self, from: SocketAddr, ping: &Ping<'_>) {
+        // Ignore this node's ping to itself, and a ping that does not name this node. `doctor` sends pings without a
+        // name, and may have used another address than the advertised one.
         if *ping.node != *self.config.node || *ping.source.node == *self.config.node {
             return;
         }
 
+        // Peers can reach this node, so forget all signs that they cannot.
         self.inbound = Inbound::default();
         if let Some(sender) = self.table.get_mut(ping.source.node) {
             sender.pings_from = Some(from.ip());
+            // The sender is suspect or dead here, and sends from an address that it does not advertise.
             if sender.has_stopped_answering() && from.ip() != sender.addr.ip() {
                 sender.seen_at = Some(from.ip());
             }

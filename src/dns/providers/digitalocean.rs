@@ -1,4 +1,6 @@
-//! The DigitalOcean API v2 (digitalocean/openapi, specification/resources/domains).
+//! The adapter for the DigitalOcean API v2 (digitalocean/openapi, specification/resources/domains).
+//!
+//! The API calls a zone a *domain*. Each record has an ID, and is added, changed or deleted with a request of its own.
 
 use core::net::IpAddr;
 
@@ -15,6 +17,7 @@ use crate::dns::records::{Family, Record, Zone};
 use crate::dns::settings::Settings;
 use crate::dns::update::{Provider, Update};
 
+/// The facts about DigitalOcean that the code for all providers needs.
 pub const PROFILE: Profile = Profile {
     name: "digitalocean",
     title: "the DigitalOcean API",
@@ -38,6 +41,7 @@ pub const PROFILE: Profile = Profile {
 
 struct DigitalOcean<'a>(&'a Api<'a>);
 
+/// One page of the list of zones.
 #[derive(Deserialize)]
 struct Domains {
     domains: Vec<Domain>,
@@ -50,6 +54,7 @@ struct Domain {
     name: String,
 }
 
+/// One page of a zone's records.
 #[derive(Deserialize)]
 struct Records {
     domain_records: Vec<ApiRecord>,
@@ -60,14 +65,16 @@ struct Records {
 #[derive(Deserialize)]
 struct ApiRecord {
     id: u64,
-    /// The name, relative to the zone. The list's filter takes the full name.
+    /// The record's name, relative to the zone. (The `name=` filter of a request takes the full name instead.)
     name: String,
     #[serde(rename = "type")]
     kind: String,
+    /// The record's value, such as an address.
     data: Option<String>,
     ttl: Option<u32>,
 }
 
+/// The links from one page of a list to its other pages.
 #[derive(Default, Deserialize)]
 struct Links {
     pages: Option<Pages>,
@@ -87,6 +94,7 @@ struct NewRecord<'a> {
     ttl: u32,
 }
 
+/// The body of a request that changes a record's TTL.
 #[derive(Serialize)]
 struct NewTtl {
     #[serde(rename = "type")]
@@ -99,10 +107,12 @@ struct ApiError {
     message: String,
 }
 
+/// Creates the adapter, without sending anything.
 pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
     Ok(Box::new(DigitalOcean(api)))
 }
 
+/// The message in the body of a refusal.
 fn reasons(body: &[u8]) -> serde_json::Result<Vec<String>> {
     Ok(vec![serde_json::from_slice::<ApiError>(body)?.message])
 }
@@ -122,7 +132,7 @@ impl Provider for DigitalOcean<'_> {
             let path = format!("{}?{filter}per_page=200&page={number}", records_path(zone));
             let page: Records = self.0.get(&path).map_err(|error| PROFILE.explain_404(zone, error))?;
 
-            let items = page.domain_records.iter().filter_map(|record| record.ours(zone)).collect();
+            let items = page.domain_records.iter().filter_map(|record| record.to_record(zone)).collect();
             Ok(Page { items, has_more: page.links.has_next() })
         })
     }
@@ -136,6 +146,7 @@ impl Provider for DigitalOcean<'_> {
                 self.0.send(Method::Post, &path, &NewRecord { kind, name, data: address, ttl }).map(drop)
             }
             RecordStep::Remove(record) => {
+                // `handle_deletion` takes it as a success if the record was already gone.
                 update.handle_deletion(self.0.ask(Method::Delete, &format!("{path}/{}", record.id)).map(drop))
             }
             RecordStep::SetTtl(record, ttl) => {
@@ -146,12 +157,14 @@ impl Provider for DigitalOcean<'_> {
     }
 
     fn test_token(&self, update: &Update<'_>) -> Result<String> {
+        // Deleting needs the permission to write. No record has the ID 0, so nothing is deleted.
         self.0.test_by_deleting(&format!("{}/0", records_path(update.zone)))
     }
 }
 
 impl ApiRecord {
-    fn ours(&self, zone: &Zone) -> Option<Record> {
+    /// Converts the API's record to a [`Record`]. `None` for a type that does not matter here, such as TXT.
+    fn to_record(&self, zone: &Zone) -> Option<Record> {
         let value = self.data.as_deref().unwrap_or_default();
         let record = Record::parse(&zone.absolute(&self.name), &self.kind, value, self.ttl)?;
         Some(Record { id: self.id.to_string(), ..record })

@@ -1,4 +1,7 @@
-//! The Gandi LiveDNS API v5 (api.gandi.net/docs/livedns).
+//! The adapter for the Gandi LiveDNS API v5 (api.gandi.net/docs/livedns).
+//!
+//! The API works on *sets*, each of which is all records of one name and type. A set's *label* is its name relative to
+//! the zone, such as `www`. This adapter keeps the label, as Gandi spells it, in the `id` of each [`Record`].
 
 use core::net::IpAddr;
 
@@ -15,6 +18,7 @@ use crate::dns::records::{Record, Set, Zone};
 use crate::dns::settings::Settings;
 use crate::dns::update::{Provider, Update};
 
+/// The facts about Gandi that the code for all providers needs.
 pub const PROFILE: Profile = Profile {
     name: "gandi",
     title: "the Gandi API",
@@ -47,6 +51,7 @@ struct RecordSet {
     rrset_values: Vec<String>,
 }
 
+/// The body of a request that creates or replaces a set.
 #[derive(Serialize)]
 struct NewSet<'a> {
     rrset_ttl: u32,
@@ -65,10 +70,12 @@ struct FieldError {
     description: Option<String>,
 }
 
+/// Creates the adapter, without sending anything.
 pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
     Ok(Box::new(Gandi(api)))
 }
 
+/// The message in the body of a refusal, followed by the name and the description of each wrong field.
 fn reasons(body: &[u8]) -> serde_json::Result<Vec<String>> {
     let error: ApiError = serde_json::from_slice(body)?;
     let fields = error.errors.into_iter().flatten().flat_map(|field| [field.name, field.description]);
@@ -85,15 +92,18 @@ impl Provider for Gandi<'_> {
     }
 
     fn read(&self, zone: &Zone, names: &[String]) -> Result<Vec<Record>> {
-        let records = read_names(names, |name, _| match self.read_page(zone, name) {
-            // UNSURE: the documentation does not say whether a name without records gets an empty list or 404.
+        let records = read_names(names, |name, _page_number| match self.read_page(zone, name) {
+            // Gandi's documentation does not say whether a name without records gets an empty list or HTTP 404. So a
+            // 404 for one name counts as an empty list, provided that the zone exists.
             Err(error) if error.is_not_found() && name.is_some() && self.find_zone(&zone.name)?.is_some() => {
                 Ok(Page { items: Vec::new(), has_more: false })
             }
             result => result.map_err(|error| PROFILE.explain_404(zone, error)),
         })?;
 
-        // UNSURE: whether the list of one name finds a label with capital letters.
+        // We do not know whether a request for `www` finds a label that is stored as `WWW`. So if the only name seems
+        // to have no records, look in the list of the whole zone. For several names, `read_names` has already tried
+        // that list.
         if records.is_empty() && names.len() == 1 {
             return Ok(self.read_page(zone, None)?.items);
         }
@@ -116,6 +126,7 @@ impl Provider for Gandi<'_> {
     }
 
     fn test_token(&self, update: &Update<'_>) -> Result<String> {
+        // Deleting needs the permission to write. No such set exists, so nothing is deleted.
         self.0.test_by_deleting(&format!("{}/picored-deletes-nothing/TXT", records_path(update.zone)))
     }
 }
@@ -128,6 +139,7 @@ impl Gandi<'_> {
         let sets: Vec<RecordSet> = answer.parse()?;
 
         let total = answer.reply.header("Total-Count").and_then(|text| text.parse().ok()).unwrap_or(0);
+        // Gandi has more sets than it has sent.
         let is_cut = sets.len() < total || answer.reply.next_link().is_some();
 
         let mut items = Vec::new();
@@ -142,8 +154,10 @@ impl Gandi<'_> {
     }
 }
 
-/// The label of a set. A write must spell it as Gandi has stored it (dnscontrol, providers/gandiv5/gandiv5Provider.go).
+/// The label of `set`, for the path of a write. It must have the same capital letters as the label that Gandi has
+/// stored (dnscontrol, providers/gandiv5/gandiv5Provider.go).
 fn label<'a>(update: &'a Update<'_>, set: &'a Set) -> &'a str {
+    // `update.original` has the records as they were read before the first write.
     let of_name = update.original.iter().filter(|record| record.name == set.name);
     // A record of this very set is preferred to another of the same name. Its `id` is the label as Gandi spells it.
     let stored = of_name.max_by_key(|record| record.is_in(set));

@@ -1,4 +1,7 @@
-//! The adapters. Each turns one API's zones and records into ours, and a plan's steps into its requests.
+//! The adapters for the DNS providers, one for each API.
+//!
+//! An adapter reads its API's zones and records into the common types of `dns/records.rs`, and turns the planned
+//! changes into requests.
 
 mod cloudflare;
 mod desec;
@@ -15,6 +18,7 @@ use crate::dns::profile::Profile;
 use crate::dns::settings::Settings;
 use crate::dns::update::Provider;
 
+/// All providers: the facts about each, and the function that creates its adapter.
 pub const ALL: [(&Profile, Connect); 6] = [
     (&cloudflare::PROFILE, cloudflare::connect),
     (&desec::PROFILE, desec::connect),

@@ -5,13 +5,14 @@
 use super::grouped;
 use crate::dns::error::{Error, ErrorClass};
 
-/// The exit code of a temporary failure.
+/// The exit code of a temporary failure: `EX_TEMPFAIL` in sysexits.h.
 const TEMPORARY: u8 = 75;
 
-/// Joins the failures, each of which has the name of its zone. `None` if there are none.
+/// Joins the failures into one error. Each comes with the zone or the names that it affects. `None` if there are none.
 pub fn joined(failures: &[(String, Error)]) -> Option<Error> {
     let kind = joint_class(failures)?;
-    // The run is postponed only if every failure asks for a wait, and then for the longest.
+    // `retry_after` asks the daemon to repeat the run later. The joined error has it only if every failure has it, and
+    // then takes the longest wait.
     let waits: Option<Vec<_>> = failures.iter().map(|(_, error)| error.retry_after).collect();
     let retry_after = waits.and_then(|waits| waits.into_iter().max());
 

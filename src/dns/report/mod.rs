@@ -1,5 +1,8 @@
-//! What the handler prints, and its exit code. After a failure, the last line has the causes, then the names that they
-//! affect, the advice and the changes. An alert may show only its beginning.
+//! What the DNS handler prints, and its exit code.
+//!
+//! After a success, the last line says what has changed. After a failure, it has four parts: the causes, the names that
+//! they affect, advice, and the changes that were made. The causes come first, because an alert may show only the
+//! line's beginning.
 
 mod changes;
 mod failures;
@@ -24,7 +27,9 @@ const CHANGES_MAX: usize = 1_000;
 /// The longest message that is printed in full, because picored keeps only the end of a long output. A longer message
 /// is cut to its beginning and its end.
 const MESSAGE_MAX: usize = 3_000;
+/// The bytes that are kept of the beginning of a longer message.
 const HEAD: usize = 1_500;
+/// The bytes that are kept of the end of a longer message.
 const TAIL: usize = 1_000;
 /// The shortest token that is hidden in messages. A shorter one could match an ordinary word.
 const SECRET_MIN: usize = 12;
@@ -32,7 +37,9 @@ const SECRET_MIN: usize = 12;
 /// Collects the changes and prints the result. The zones' threads update it after each write, so that it is complete
 /// even if a signal ends the run.
 pub struct RunReport {
+    /// The handler's name, such as `hetzner`.
     handler: &'static str,
+    /// The API token, so that a message which contains it can be hidden.
     token: String,
     is_dry_run: bool,
     /// Whether the daemon understands a line with [`RETRY_AFTER`], which asks it to repeat the run later instead of
@@ -46,8 +53,9 @@ pub struct RunReport {
 
 /// The result of a successful run.
 pub enum RunOutcome {
+    /// The records were compared with the wanted ones, and corrected if they differed.
     Compared,
-    /// The account had no requests to spare.
+    /// The run had no change to publish, and skipped the comparison to save requests under the provider's rate limit.
     NotCompared,
 }
 
@@ -64,6 +72,7 @@ impl RunReport {
             handler: profile.name,
             token: environment.get(profile.token_setting).unwrap_or_default().into(),
             is_dry_run: environment.is_on("PICORED_DRY_RUN"),
+            // Only the daemons that understand `RETRY_AFTER` set this variable.
             can_postpone: environment.get("PICORED_SHARE").is_some(),
             names,
             changes: Mutex::default(),
@@ -96,11 +105,13 @@ impl RunReport {
         0
     }
 
-    /// After how long the daemon is asked to repeat the run.
+    /// The wait after which the daemon is asked to repeat the run. `None` if `error` names no wait, or the daemon is
+    /// too old.
     pub fn postponement(&self, error: &Error) -> Option<Duration> {
         error.retry_after.filter(|_| self.can_postpone)
     }
 
+    /// Prints the last line of a failed run to standard error. Returns the exit code.
     fn fail(&self, error: &Error, changes: &str) -> u8 {
         let mut message = error.message.clone();
         if self.is_dry_run && error.retry_after.is_some() {
@@ -121,6 +132,7 @@ impl RunReport {
         error.exit_code()
     }
 
+    /// The changes of all names in one line. It is empty if nothing has changed.
     fn changes_text(&self) -> String {
         let changes = lock(&self.changes);
         let mut changes: Vec<(&String, &String)> =
@@ -138,8 +150,8 @@ impl RunReport {
         Vec::from_iter(grouped(&changes).map(|(names, text)| format!("{names}: {text}"))).join("; ")
     }
 
-    /// Makes one line of limited length. It hides a text with the token, because some servers and proxies echo the
-    /// request.
+    /// Turns `text` into one line of limited length. If it contains the API token, the whole text is withheld. That can
+    /// happen because some servers and proxies echo the request in their error.
     pub fn one_line(&self, text: &str) -> String {
         if self.token.len() >= SECRET_MIN && text.contains(&self.token) {
             return "the message is hidden because it contains the key".into();
@@ -148,7 +160,9 @@ impl RunReport {
         if line.len() <= MESSAGE_MAX {
             return line;
         }
-        format!("{} [...] {}", cut(&line, HEAD), &line[cut(&line, line.len() - TAIL).len()..])
+        // `cut` returns at most that many bytes of the beginning, and never splits a character.
+        let tail_start = cut(&line, line.len() - TAIL).len();
+        format!("{} [...] {}", cut(&line, HEAD), &line[tail_start..])
     }
 }
 
@@ -157,7 +171,8 @@ fn add_sentence(text: &mut String, sentence: &str) {
     *text += sentence;
 }
 
-/// Each text once, with all names that have it.
+/// Groups pairs of a name and a text by their text. Each result has the names, joined with spaces, and their common
+/// text.
 fn grouped<'a>(texts: &[(&'a String, &'a String)]) -> impl Iterator<Item = (String, &'a String)> {
     let mut groups: Vec<(Vec<&String>, &String)> = Vec::new();
     for &(name, text) in texts {

@@ -19,16 +19,22 @@ use crate::dns::settings::{self, Settings};
 use crate::dns::update::Task;
 use crate::dns::{parallel, zones};
 
+/// Everything that one run works with.
 struct HandlerRun<'a> {
+    /// The facts about the provider.
     profile: &'static Profile,
     environment: &'a Environment,
+    /// Counts the requests that this server's runs make with the token, to keep within the provider's rate limit.
     account: &'a Account,
     api: &'a Api<'a>,
+    /// The adapter, the settings, the wanted records and the report, which the updates of all zones share.
     task: Task<'a>,
-    /// An answer about zones from before this time is not used.
+    /// The runs on a server remember which zones they have looked up. This run ignores lookups made before this Unix
+    /// time.
     zones_since: Duration,
 }
 
+/// Makes one run for the provider that `profile` describes. The caller prints the result with `report`.
 pub fn run(
     profile: &'static Profile,
     connect: Connect,
@@ -43,20 +49,25 @@ pub fn run(
     // If the provider has no room for all addresses, the run writes those that fit, and fails afterwards.
     let excess = provider.cut_to_fit(&mut wanted);
 
+    // A rival is a node on the other side of a network split that writes the same records.
     let may_have_rival = may_have_rival(environment);
-    // While requests are scarce, a run of the daemon uses remembered zones, and may skip reading after a write.
-    let saves_requests = environment.get("PICORED_REASON").is_some() && account.is_tight();
+    let is_started_by_daemon = environment.get("PICORED_REASON").is_some();
+    // The account is tight if this server has used much of its part of the rate limit. A run then saves requests: it
+    // uses remembered zones, and does not read the records again after a write, unless a rival may have changed them.
+    let saves_requests = is_started_by_daemon && account.is_tight();
     let task =
         Task { provider, settings, wanted: &wanted, report, reads_again: may_have_rival || !saves_requests };
     let zone_age_max = if saves_requests { zone_age_max(environment) } else { Duration::ZERO };
     let zones_since = account::now().saturating_sub(zone_age_max);
     let run = HandlerRun { profile, environment, account, api, task, zones_since };
 
+    // Do the work. If a signal comes first, `interrupted` prints the last line and gives the exit code.
     let interrupted = || {
         let text = "interrupted by a signal; if the run needs more time, raise the handler's \"timeout\"";
         report.finish(Err(Error::new(ErrorClass::Unavailable, text)))
     };
     let outcome = parallel::until_signal(|| run.start(), interrupted);
+    // Give back the requests that were reserved for this run.
     account.release();
 
     let outcome = outcome?;

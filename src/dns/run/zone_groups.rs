@@ -25,7 +25,8 @@ impl HandlerRun<'_> {
         let mut groups = self.find_zones(names, &finder)?;
         let mut results = self.update_zones(&groups);
 
-        // A remembered zone may have been deleted, moved or divided since.
+        // The finder may have taken a zone from an earlier run's lookup, and that zone may have been deleted, moved or
+        // divided since. So after a refusal, look all zones up afresh, and try again if they have changed.
         let is_refused = results.iter().any(|result| result.as_ref().is_err_and(Error::is_refusal));
         if is_refused && finder.has_used_memory() {
             let current = self.find_zones(names, &self.finder(account::now())).unwrap_or_default();
@@ -41,13 +42,14 @@ impl HandlerRun<'_> {
         self.failure(failures.collect()).map_or(Ok(has_differed), Err)
     }
 
+    /// Groups `names` by their zones. With `DNS_ZONE`, all are in that one zone.
     fn find_zones(&self, names: &[String], finder: &ZoneFinder<'_>) -> Result<Vec<ZoneGroup>> {
         if let Some(zone) = &self.task.settings.zone {
             return Ok(vec![ZoneGroup { zone: finder.given(zone), names: names.into() }]);
         }
 
         let listed = finder.list()?;
-        // A question that gets no answer must leave time for the other names' zones.
+        // The lookups get only half of the remaining time. If one of them hangs, the other zones can still be updated.
         let found = self.api.in_half_the_time(|| finder.find(names, &listed));
         let mut groups: Vec<ZoneGroup> = Vec::new();
         for (name, zone) in names.iter().zip(found) {
@@ -59,7 +61,7 @@ impl HandlerRun<'_> {
         Ok(groups)
     }
 
-    /// A finder that uses remembered zones, unless they were looked up before `since`.
+    /// A finder that reuses the zones which earlier runs have looked up, unless that was before the Unix time `since`.
     fn finder(&self, since: Duration) -> ZoneFinder<'_> {
         ZoneFinder::new(self.profile, self.task.provider, &self.account.zones, since)
     }
@@ -72,9 +74,11 @@ impl HandlerRun<'_> {
         })
     }
 
-    /// The index of the zone to begin with. It differs from run to run, so that runs that are cut short still reach all zones
-    /// between them. Steps of the golden ratio spread those beginnings evenly.
+    /// The index of the zone to begin with, out of `count`. It differs from run to run. Otherwise runs that keep
+    /// running out of time would never reach the last zones. Stepping by the golden ratio, 0.618, spreads the starting
+    /// points evenly.
     fn first_zone(&self, count: usize) -> usize {
+        // The daemon numbers its runs in this variable. A run by hand takes its process ID instead.
         let generation = self.environment.get("PICORED_GENERATION").and_then(|text| text.parse().ok());
         let run_number = generation.unwrap_or(std::process::id()) as usize;
         // The fractional part of `run_number` * 0.618.
@@ -84,11 +88,13 @@ impl HandlerRun<'_> {
 
     /// Makes one error of the failures, each of which has the label of its group. `None` if there are none.
     fn failure(&self, mut failures: Vec<(String, Error)>) -> Option<Error> {
+        // With `DNS_ZONE` there is only one group, so its error needs no label.
         if self.task.settings.zone.is_some() {
             return failures.pop().map(|(_, error)| error);
         }
 
         let error = report::joined(&failures)?;
+        // If the daemon is asked to repeat the run after a wait, the operator needs no advice about timeouts.
         if error.kind == ErrorClass::OutOfTime && self.task.report.postponement(&error).is_none() {
             let advice = "If many zones need more time, raise DNS_TIMEOUT and the handler's \"timeout\".";
             return Some(error.with_advice(advice));
@@ -98,6 +104,7 @@ impl HandlerRun<'_> {
 }
 
 impl ZoneGroup {
+    /// How the group is named in an error: by its zone, or by its name if no zone was found.
     fn label(&self) -> String {
         self.zone.as_ref().map_or_else(|_| self.names.join(" "), |zone| zone.name.clone())
     }

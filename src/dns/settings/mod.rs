@@ -1,6 +1,7 @@
-//! Reads and checks the environment, before anything is sent.
+//! Reads and checks the DNS handler's settings, which are environment variables, before anything is sent.
 //!
-//! This file has the settings for reaching the API. `names.rs` has the names to update, and `wanted.rs` their records.
+//! This file has [`Settings`], and checks the API's URL, token and timeout. `names.rs` checks the names to update, and
+//! `wanted.rs` the records that they should have.
 
 mod names;
 mod wanted;
@@ -16,17 +17,24 @@ use crate::dns::error::{Error, Result};
 use crate::dns::profile::Profile;
 pub use wanted::wanted;
 
+/// The allowed values of `DNS_TIMEOUT`, in seconds.
 const TIMEOUT_RANGE: RangeInclusive<u32> = 1..=600;
 /// A wrong value is quoted up to this length.
 const QUOTE_MAX: usize = 300;
 
+/// The checked settings of one run.
 pub struct Settings {
+    /// The API's URL, without a slash at the end.
     pub url: String,
+    /// The API token.
     pub token: String,
     /// The value of `DNS_ZONE`. Without it, the zone of each name is looked up.
     pub zone: Option<String>,
+    /// The names of `DNS_NAME`, whose records are updated.
     pub names: Vec<String>,
+    /// The time that the whole run may take: `DNS_TIMEOUT`.
     pub timeout: Duration,
+    /// `DNS_FOLLOW_WWW`: if `www.example.com` is a CNAME of `example.com`, the latter is updated in its place.
     pub follows_www: bool,
     pub is_dry_run: bool,
 }
@@ -47,12 +55,13 @@ impl Settings {
         })
     }
 
-    /// Whether `target` is to be updated in place of its CNAME `name`.
+    /// Whether `target` is to be updated in place of `name`, which is a CNAME that points to it.
     pub fn follows(&self, name: &str, target: &str) -> bool {
         self.follows_www && name.strip_prefix("www.") == Some(target)
     }
 }
 
+/// Quotes a wrong value for an error message, and shortens it if it is long.
 pub fn quoted(text: &str) -> String {
     format!("'{}'", shortened(text, QUOTE_MAX))
 }
@@ -66,6 +75,7 @@ fn number(
 ) -> Result<Option<u32>> {
     let Some(text) = environment.get(name) else { return Ok(None) };
     match text.parse::<u32>() {
+        // The comparison with the text rejects forms such as `+5` and `05`.
         Ok(number) if range.contains(&number) && number.to_string() == text => Ok(Some(number)),
         _ => Err(Error::setting(format!("{name} must be {meaning}, not {}", quoted(text)))),
     }

@@ -7,11 +7,13 @@ use crate::dns::records::{is_inside, normal};
 
 /// The longest name, with the dot at the end (RFC 1035, 2.3.4).
 const NAME_MAX: usize = 254;
+/// The longest part of a name between two dots.
 const LABEL_MAX: usize = 63;
 
+/// The zone in `DNS_ZONE`, or `None` if that is not set.
 pub fn zone(environment: &Environment) -> Result<Option<String>> {
-    // An empty `DNS_ZONE` is an error and does not count as unset. It may come from a variable that was meant to name the
-    // zone.
+    // An empty `DNS_ZONE` is an error and does not count as unset. The operator may have written `DNS_ZONE=$ZONE` and
+    // forgotten to set `ZONE`.
     let Some(zone) = environment.even_if_empty("DNS_ZONE") else { return Ok(None) };
 
     if zone.split([' ', ',']).filter(|part| !part.is_empty()).count() > 1 {
@@ -70,6 +72,7 @@ fn flaw_of_name(given: &str, name: &str, zone: Option<&str>) -> Option<String> {
     }
 }
 
+/// Whether `text` can be the name of a record. Underscores and the `*` of a wildcard are allowed.
 fn is_host_name(text: &str) -> bool {
     let is_label = |label: &str| (1..=LABEL_MAX).contains(&label.len()) && consists_of(label, "_*-");
     text.len() <= NAME_MAX && !text.starts_with('-') && normal(text).split('.').all(is_label)

@@ -26,9 +26,10 @@ pub fn wanted(profile: &Profile, environment: &Environment, names: &[String]) ->
     Ok(WantedRecords { addresses, families, ttl, allows_private: environment.is_on("DNS_PRIVATE") })
 }
 
+/// The TTL to write, and the TTLs that existing records may keep.
 fn ttl(profile: &Profile, environment: &Environment) -> Result<Ttl> {
     let (low, high) = (profile.ttl_range.start(), profile.ttl_range.end());
-    // `ExistingTtl::Kept` is Cloudflare, where the TTL 1 means "automatic", which is 300 s.
+    // Only Cloudflare has `ExistingTtl::Kept`. There, the TTL 1 is allowed too: it means "automatic", which is 300 s.
     let is_automatic = profile.existing_ttl == ExistingTtl::Kept && environment.get("DNS_TTL") == Some("1");
     let given = if is_automatic {
         Some(1)
@@ -39,9 +40,11 @@ fn ttl(profile: &Profile, environment: &Environment) -> Result<Ttl> {
     let secs = given.unwrap_or(profile.default_ttl);
     // The TTLs that an existing record may keep. Any other is changed to `secs`.
     let kept = match profile.existing_ttl {
-        // Only TTLs that are too high are changed. "Automatic" counts as too high, so the range begins at 2.
+        // With this setting, only TTLs above `secs` are changed. The TTL 1 ("automatic") is changed too, so the range
+        // begins at 2.
         ExistingTtl::Kept if environment.is_on("CLOUDFLARE_LOWER_TTL") && !is_automatic => 2..=secs,
         ExistingTtl::Kept => 0..=u32::MAX,
+        // `DNS_TTL` is not set, so a TTL below the provider's default may stay.
         ExistingTtl::KeptBelowDefault if given.is_none() => 0..=secs,
         ExistingTtl::KeptBelowDefault | ExistingTtl::Replaced => secs..=secs,
     };
@@ -60,7 +63,8 @@ fn families(environment: &Environment) -> Result<Vec<Family>> {
     Ok(families)
 }
 
-/// The addresses to publish. The first variable has both families. A run by hand may set only one of the others.
+/// The addresses to publish, each once. `PICORED_UP_ADDRS` has both IPv4 and IPv6 addresses. The variables for one
+/// family are read too, because an operator who runs the handler by hand may set only one of those.
 fn addresses(environment: &Environment) -> Result<Vec<IpAddr>> {
     let mut addresses = Vec::new();
     for variable in ["PICORED_UP_ADDRS", "PICORED_UP_ADDRS4", "PICORED_UP_ADDRS6"] {

@@ -19,8 +19,10 @@ pub use provider::Provider;
 /// What all zones of a run have in common.
 #[derive(Clone, Copy)]
 pub struct Task<'a> {
+    /// The adapter for the provider's API.
     pub provider: &'a dyn Provider,
     pub settings: &'a Settings,
+    /// The addresses and the TTL that each name should have.
     pub wanted: &'a WantedRecords,
     pub report: &'a RunReport,
     /// Whether the records are read again after a write, to confirm it.
@@ -31,7 +33,7 @@ pub struct Task<'a> {
 pub struct Update<'a> {
     pub task: Task<'a>,
     pub zone: &'a Zone,
-    /// The names that get addresses.
+    /// The owners: the names whose records are written.
     pub names: Vec<String>,
     /// The records as they were first read.
     pub original: Vec<Record>,
@@ -39,23 +41,26 @@ pub struct Update<'a> {
     pub records: Vec<Record>,
     /// The refused writes that did not end the run.
     pub refused_writes: Vec<Error>,
-    /// An answer has shown that someone else has changed the records.
+    /// Whether an answer of the API has shown that someone else is changing the records, so `records` may be out of
+    /// date.
     pub is_disturbed: bool,
 }
 
 /// Updates `names` in one zone. Returns whether the zone differed from what is wanted.
 pub fn update(task: Task<'_>, zone: &Zone, names: &[String]) -> Result<bool> {
+    // A flaw is a reason why the zone cannot be written, such as being a secondary.
     if let Some(flaw) = &zone.flaw {
         return Err(Error::refused(flaw));
     }
     let records = read(task.provider, zone, names)?;
     let owners = owners::owners(task.settings, zone, names, &records);
-    // An owner that is not among `names` is a bare domain that stands in for its www. Its records may not have been read
-    // yet.
+    // Usually all owners are among `names`, so their records have been read.
     let Some(target) = owners.iter().find(|owner| !names.contains(owner)) else {
         return update_owners(Update::new(task, zone, owners, records));
     };
 
+    // Here `DNS_FOLLOW_WWW` has put an owner such as example.com in the place of www.example.com, so read its records
+    // too.
     let note = format!("www.{target} is a CNAME of {target}, which DNS_FOLLOW_WWW updates in its place");
     task.report.note(&note);
     let records = read(task.provider, zone, &owners)?;
@@ -67,7 +72,8 @@ pub fn update(task: Task<'_>, zone: &Zone, names: &[String]) -> Result<bool> {
     })
 }
 
-/// Makes the plan, and carries it out unless this is a dry run.
+/// Makes the plan, and carries it out unless this is a dry run. Returns whether the zone differed from what is wanted.
+/// An obstacle becomes an error, but only after the other names are written.
 fn update_owners(mut update: Update<'_>) -> Result<bool> {
     let task = update.task;
     let plan = update.plan()?;
@@ -75,6 +81,7 @@ fn update_owners(mut update: Update<'_>) -> Result<bool> {
         if !update.names.is_empty() {
             task.report.note(&task.provider.test_token(&update)?);
         }
+        // Report what would change, without writing it.
         update.pretend(&plan);
     } else if !plan.changes.is_empty() {
         update.write(&plan)?;
@@ -87,8 +94,8 @@ fn update_owners(mut update: Update<'_>) -> Result<bool> {
     Err(Error::refused(texts.join("; ")))
 }
 
-/// Reads the records of `names`. It also reads the names between each name and the zone, because a separate zone may
-/// begin at any of them.
+/// Reads the records of `names`. It also reads the names between each name and the zone, such as `shop.example.com` for
+/// `www.shop.example.com` in `example.com`. An NS record there shows that the name belongs to a separate zone.
 fn read(provider: &dyn Provider, zone: &Zone, names: &[String]) -> Result<Vec<Record>> {
     let mut all = names.to_vec();
     for above in names.iter().flat_map(|name| parents(name)) {

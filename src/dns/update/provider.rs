@@ -7,17 +7,18 @@ use crate::dns::records::{Record, Zone};
 
 /// An adapter for one API.
 pub trait Provider: Sync {
-    /// The zone with this name, without asking the API. `None` if it has to be looked up even with `DNS_ZONE`.
+    /// Builds the zone that `DNS_ZONE` names, without asking the API. `None` if this provider needs a lookup even then,
+    /// for example to learn the zone's ID.
     fn zone_without_lookup(&self, name: &str) -> Option<Zone> {
         Some(Zone::named(name))
     }
 
-    /// Lists the account's zones. It is not called for `Lookup::ByName`.
+    /// Lists the account's zones. An adapter whose profile says `Lookup::ByName` need not implement it.
     fn list_zones(&self) -> Result<Vec<Zone>> {
         Ok(Vec::new())
     }
 
-    /// Asks for the zone with exactly this name. It is not called for `Lookup::ByList`.
+    /// Asks for the zone with exactly this name. An adapter whose profile says `Lookup::ByList` need not implement it.
     fn find_zone(&self, _name: &str) -> Result<Option<Zone>> {
         Ok(None)
     }
@@ -25,18 +26,20 @@ pub trait Provider: Sync {
     /// Reads the records of `names`. The result may have the records of other names too.
     fn read(&self, zone: &Zone, names: &[String]) -> Result<Vec<Record>>;
 
-    /// Carries out the plan, and tells `update` of each write that has succeeded or failed.
+    /// Sends the changes in `plan` to the API, and tells `update` of each write that has succeeded or failed.
     fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()>;
 
     /// Finds out whether the token may write, without changing anything. Returns a line that says so.
     fn test_token(&self, update: &Update<'_>) -> Result<String>;
 
-    /// Whether one write changes all names of the zone, and is answered only once it is applied.
+    /// Whether a single request changes all names of the zone, and the API answers only after applying it. The records
+    /// then need not be read again to confirm a write.
     fn is_atomic(&self) -> bool {
         false
     }
 
-    /// Leaves out the addresses that the provider has no room for. Returns the error that the run should end with.
+    /// Removes from `wanted` the addresses that exceed the provider's limit for one name. If it removes any, it returns
+    /// the error with which the run ends after writing the rest.
     fn cut_to_fit(&self, _wanted: &mut WantedRecords) -> Option<Error> {
         None
     }

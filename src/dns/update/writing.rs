@@ -1,7 +1,8 @@
 //! Carries out the plan for one zone, and confirms the result.
 //!
-//! The provider's adapter sends the writes, and reports each one with the `handle_*` methods. A refusal that affects only one
-//! write does not stop the others. Afterwards the plan is made again, and the update has succeeded if no change is left.
+//! A *plan* lists how the zone's records differ from the wanted ones. The provider's adapter sends the writes, and reports
+//! each one with the `handle_*` methods. A refusal that affects only one write does not stop the others. Afterwards the plan
+//! is made again, and the update has succeeded if no change is left.
 
 use super::{Update, read};
 use crate::dns::error::{Error, ErrorClass, Result};
@@ -27,7 +28,9 @@ impl Update<'_> {
         let provider = self.task.provider;
         provider.write(self, plan)?;
 
+        // Read the records again if the run confirms its writes. An atomic provider's answer is confirmation enough.
         let confirms = self.task.reads_again && !provider.is_atomic();
+        // Read them again too if someone else has changed them meanwhile, or if a write was refused.
         let is_unsure = self.is_disturbed || !self.refused_writes.is_empty();
         if confirms || is_unsure {
             self.records = read(provider, self.zone, &self.names)?;
@@ -46,6 +49,7 @@ impl Update<'_> {
     /// The error for the changes that are left after writing.
     fn failure(&self, rest: &WritePlan) -> Error {
         if !self.refused_writes.is_empty() {
+            // `Busy` means that a record was locked or broken for the moment.
             let is_temporary = self.refused_writes.iter().any(|refusal| refusal.kind == ErrorClass::Busy);
             let texts: Vec<&str> =
                 self.refused_writes.iter().map(|refusal| refusal.message.as_str()).collect();
@@ -71,6 +75,7 @@ impl Update<'_> {
         }
     }
 
+    /// Tells the run's report how the records of each name differ from those that were first read.
     fn report_changes(&self) {
         for name in &self.names {
             self.task.report.handle_records(name, &self.original, &self.records);
@@ -102,6 +107,7 @@ impl Update<'_> {
         step.is_allowed(&self.records, self.task.wanted)
     }
 
+    /// Notes that `step` was written: applies it to our copy of the records, and updates the report.
     pub fn handle_done(&mut self, step: &impl WriteStep) {
         step.apply(&mut self.records);
         self.report_changes();
@@ -116,7 +122,8 @@ impl Update<'_> {
         Ok(())
     }
 
-    /// Takes the result of a DELETE. It is no error if someone else has already deleted the record.
+    /// Takes the result of a DELETE request. If someone else has already deleted the record, that counts as success,
+    /// and the records are read again afterwards.
     pub fn handle_deletion(&mut self, result: Result<()>) -> Result<()> {
         if result.as_ref().is_err_and(Error::is_not_found) {
             self.is_disturbed = true;

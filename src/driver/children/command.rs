@@ -48,10 +48,12 @@ impl<'a> ChildCommand<'a> {
         command
     }
 
-    /// Builds the command for one attempt of a check. Returns `None` for a target that needs no child.
+    /// Builds the command for one attempt of a check. Returns `None` for a target that needs no child, such as plain
+    /// HTTP. `trusted` has the certificate chains that earlier HTTPS checks have verified.
     pub fn check(target: &'a Target, timeout: Duration, trusted: &https::Trusted) -> Option<Self> {
         let mut stdin = Vec::new();
         let mut args = match target {
+            // The check that prints a file's digest is an internal command, so no other program is executed.
             Target::Exec(exec) if *exec.argv[0] == *version::READ_FILE => {
                 return Some(Self::internal(&[&version::READ_FILE, &&*exec.argv[1]], String::new()));
             }
@@ -62,6 +64,7 @@ impl<'a> ChildCommand<'a> {
             }
             _ => return None,
         };
+        // The option goes right after `__exec`.
         args.insert(1, "--check".into());
         Some(Self { args, env: &[], stdin })
     }
@@ -71,23 +74,28 @@ impl<'a> ChildCommand<'a> {
         Self { args: args.iter().map(OsString::from).collect(), env: &[], stdin: stdin.into_bytes() }
     }
 
+    /// Builds the command that looks up the addresses of `host`.
     pub fn resolve(host: &str) -> Self {
         Self::internal(&[&RESOLVE, &host], String::new())
     }
 
+    /// Builds the command that loads the configuration at start-up.
     pub fn parse_config(path: &Path) -> Self {
         Self::internal(&[&PARSE, &CONFIG, &path], String::new())
     }
 
+    /// Builds the command that parses `text`, the content of the state file, at start-up.
     pub fn parse_state(text: &str) -> Self {
         Self::internal(&[&PARSE, &STATE, &text.len().to_string()], text.into())
     }
 
-    /// Builds the command that loads the configuration for a reload. See [`READ`].
+    /// Builds the command that loads the configuration for a reload (see [`READ`]). `open_log` is the log file in use,
+    /// or empty. The child compares `build`, which identifies the daemon's build, with the program at `trampoline`.
     pub fn read(config: &Path, open_log: &str, trampoline: &Path, build: &str) -> Self {
         Self::internal(&[&STORE, &READ, &config, &open_log, &trampoline, &build], String::new())
     }
 
+    /// Builds the command that reads a handler's `env_file`.
     pub fn secrets(path: &str) -> Self {
         Self::internal(&[&STORE, &SECRETS, &path], String::new())
     }
@@ -97,19 +105,23 @@ impl<'a> ChildCommand<'a> {
         Self::internal(&[&STORE, &KEYS, &path], [keys::file_text(ring), keys::file_text(known)].join("\0"))
     }
 
+    /// Builds the command that updates the history of uptime, or answers a peer's request for it.
     pub fn history(job: HistoryJob, config: &Path, input: String) -> Self {
         let step = if job == HistoryJob::Write { WRITE } else { "answer" };
         Self::internal(&[&STORE, &HISTORY, &step, &config], input)
     }
 
+    /// Builds the command that asks the name servers for their records, to compare those with the published sets.
     pub fn audit(config: &Path, questions: String) -> Self {
         Self::internal(&[&AUDIT, &config], questions)
     }
 
+    /// Builds the command that tests the hand-over, or writes its marks.
     pub fn hand_over(job: HandOverJob, config: &Path, input: String) -> Self {
         Self::internal(&[&HAND_OVER, &job.as_str(), &config], input)
     }
 
+    /// Builds the command for a task of a standby or its primary, such as copying the data.
     pub fn standby(job: StandbyJob, config: &Path) -> Self {
         Self::internal(&[&COPY, &job.as_str(), &config], String::new())
     }
@@ -130,7 +142,8 @@ fn exec_args(user: Option<&str>, argv: &[Box<str>]) -> Vec<OsString> {
     args.map(OsString::from).collect()
 }
 
-/// Builds a subcommand of [`STORE`] for a child that has no slot in the loop.
+/// Builds a subcommand of [`STORE`] for a child that its caller starts and reaps itself, outside the event loop's table
+/// of children.
 pub(in crate::driver) fn store_command(trampoline: &Path, subcommand: &str) -> Command {
     let mut command = Command::new(trampoline);
     command.arg0("picored").env_clear().args([STORE, subcommand]);

@@ -26,13 +26,17 @@ pub const STATE: &str = "state";
 /// `__store DAEMON LENGTH UNREAD PATH` writes the state from stdin. `DAEMON` is the daemon's process id, and `LENGTH` the
 /// size of the state. `UNREAD` says that the old file could not be read, so it must be set aside and not overwritten.
 pub const STORE: &str = "__store";
-/// `__store read FILE OPEN_LOG PROGRAM BUILD` loads the configuration for a reload. If `PROGRAM` is still the daemon's
-/// build, it prints the parsed configuration. Otherwise it prints a recording of the files that it has read
-/// ([`crate::driver::disk`]), which any build can parse.
+/// `__store read FILE OPEN_LOG PROGRAM BUILD` loads the configuration `FILE` for a reload. `OPEN_LOG` is the log file
+/// in use. `PROGRAM` is the path through which the child was started, and `BUILD` identifies the daemon's build.
+///
+/// If `PROGRAM` is still that build, the child prints the parsed configuration, in a form that only the same build can
+/// read. Otherwise it prints a *recording*, which is the raw results of its file reads ([`crate::driver::disk`]), and
+/// the daemon parses those itself.
 pub const READ: &str = "read";
 /// `__store try log|state FILE` opens the file, to find out whether its disk hangs.
 pub const TRY: &str = "try";
-/// `__store secrets FILE` reads a handler's secrets and prints a recording of that read.
+/// `__store secrets FILE` reads a handler's secrets, and prints the file's text or the error as a recording (see
+/// [`READ`]).
 pub const SECRETS: &str = "secrets";
 /// `__store keys FILE` replaces the key file. Stdin has the new keys, a NUL, and the keys expected in the file.
 pub const KEYS: &str = "keys";

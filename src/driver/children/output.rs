@@ -30,6 +30,7 @@ impl KeptOutput {
         }
     }
 
+    /// Adds output that was just read, and drops what exceeds the limit.
     pub fn push(&mut self, data: &[u8]) {
         match self {
             Self::Start(kept, max) => {
@@ -37,6 +38,7 @@ impl KeptOutput {
                 kept.extend_from_slice(data.get(..room).unwrap_or(data));
             }
             Self::End(kept) => {
+                // If the new bytes alone fill the limit, none of the old ones are needed.
                 if data.len() >= OUTPUT_MAX {
                     kept.clear();
                 } else if kept.len() + data.len() > 2 * OUTPUT_MAX {

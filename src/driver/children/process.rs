@@ -26,13 +26,14 @@ use crate::time::Instant;
 
 /// Limits the output read in one round of the loop, so that a child that prints endlessly cannot delay the loop.
 const READ_PER_ROUND: usize = 256 * 1024;
-/// The most output that can remain in the pipe after an exit. This is the kernel's limit.
+/// The most bytes that can remain in the pipe after an exit: the kernel's limit for the size of a pipe.
 const REST_MAX: usize = 1024 * 1024;
 
 /// A running child.
 pub struct Child {
     pub purpose: Purpose,
-    /// When the driver gives up on the child. `None` for checks and runs, whose deadlines the agent keeps.
+    /// When the driver gives up on the child. `None` for checks and handlers, because the agent enforces their
+    /// timeouts.
     pub deadline: Option<Instant>,
     /// Whether the child has missed its deadline.
     pub is_late: bool,
@@ -49,7 +50,7 @@ struct PendingInput {
 }
 
 impl Child {
-    /// Starts the child. An error leaves no process or descriptor behind.
+    /// Starts the child. `trampoline` is the path of this program. An error leaves no process or descriptor behind.
     pub fn spawn(trampoline: &Path, job: ChildCommand<'_>, purpose: Purpose) -> io::Result<Self> {
         let (read, write) = pipe_with(PipeFlags::CLOEXEC)?;
         let mut command = job.command(trampoline);
@@ -86,7 +87,8 @@ impl Child {
         Ok(())
     }
 
-    /// Writes and reads without blocking. Output beyond one round's budget raises another event.
+    /// Writes input and reads output without blocking. After [`READ_PER_ROUND`] bytes it stops, and registers the pipe
+    /// again so that the next round of the event loop reads the rest.
     pub fn handle_ready(&mut self, registry: &Registry, token: Token, scratch: &mut [u8]) {
         self.write_input();
         let may_have_more = self.read_output(scratch, READ_PER_ROUND);
@@ -150,6 +152,7 @@ impl Child {
     /// If the child has exited, kills the rest of its group, reads the remaining output and returns the status.
     pub fn reap(&mut self, scratch: &mut [u8]) -> Option<Exit> {
         let pid = Pid::from_child(&self.process);
+        // Only look whether the child has exited. `NOWAIT` leaves it unreaped.
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         if let Ok(None) = waitid(WaitId::Pid(pid), options) {
             return None;
@@ -182,7 +185,7 @@ impl Drop for Child {
     }
 }
 
-/// Reaps the process if it has exited.
+/// Whether the process still runs. If it has exited, this also reaps it.
 pub(in crate::driver) fn is_running(process: &mut std::process::Child) -> bool {
     matches!(process.try_wait(), Ok(None))
 }

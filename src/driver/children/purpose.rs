@@ -25,16 +25,22 @@ pub enum Purpose {
     Disk(DiskJob),
 }
 
-/// File I/O that a child does for the loop. Each kind has a deadline, and at most one child at a time.
+/// Work that may block on a disk, and that a child therefore does for the event loop. Each kind has a deadline, and at
+/// most one child at a time.
 #[derive(Clone, PartialEq)]
 pub enum DiskJob {
+    /// Writes the state file.
     WriteState,
     /// Reads the `env_file` of the handler with this name.
     ReadSecrets(Box<str>),
+    /// Reads the configuration, for a reload or before a restart.
     ReadConfig,
+    /// Writes the file of gossip keys.
     WriteKeys,
+    /// Updates the history of uptime, or reads it for a peer.
     History(HistoryJob),
-    /// Reads the configuration, and asks the name servers which records they have.
+    /// Asks the name servers which records they have, to compare those with the published sets. It reads the
+    /// configuration first.
     Audit,
     /// Makes the web server proxy its visitors to another server, or tests that it can.
     HandOver(HandOverJob),
@@ -46,6 +52,7 @@ pub enum DiskJob {
 #[derive(Default)]
 pub struct OutputFilter {
     pub(in crate::driver) handler: Box<str>,
+    /// The values to mask in the output.
     pub(in crate::driver) secrets: Secrets,
     /// Why the handler's `env_file` could not be read for this run.
     pub(in crate::driver) problem: Option<String>,

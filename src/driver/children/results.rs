@@ -9,6 +9,7 @@ use crate::check::attempt::{Exit, Outcome, Target, exec_outcome};
 use crate::check::https;
 use crate::limits::MEMBERS_MAX;
 
+/// Converts a process's exit status to the agent's type.
 pub fn exit(status: ExitStatus) -> Exit {
     match (status.code(), status.signal()) {
         (Some(code), _) => Exit::Code(code),
@@ -16,6 +17,7 @@ pub fn exit(status: ExitStatus) -> Exit {
     }
 }
 
+/// The result for a child that could not be started.
 pub(in crate::driver) fn not_started(error: &io::Error) -> Exit {
     Exit::NotStarted(format!("cannot start: {error}").into())
 }
@@ -28,12 +30,13 @@ pub fn check_outcome(target: &Target, exit: &Exit, output: &[u8]) -> Outcome {
     }
 }
 
-/// Parses the result of a look-up.
+/// Parses the result of a child that has looked up a host name. It prints one address on each line.
 pub fn resolved(exit: &Exit, output: &[u8]) -> Result<Vec<IpAddr>, String> {
     let text = String::from_utf8_lossy(output);
     if *exit != Exit::Code(0) {
         let line = text.lines().next().unwrap_or_default();
         return Err(match exit {
+            // The driver kills a look-up after 10 s.
             Exit::Signal(_) => "no answer from the resolver within 10 s".to_owned(),
             Exit::NotStarted(why) => why.to_string(),
             Exit::Code(_) if line.is_empty() => "look-up failed".to_owned(),
@@ -51,8 +54,8 @@ pub fn stored(exit: &Exit, output: &[u8]) -> Result<Option<String>, String> {
         Exit::Code(0) => Ok(Some(text)),
         Exit::Code(_) if !text.is_empty() => Err(text),
         Exit::NotStarted(why) => Err(why.to_string()),
-        // The state's writer prints an empty line as soon as it has replaced the file. So any output shows that it got that
-        // far.
+        // The child that writes the state file prints an empty line once it has replaced the file, and then syncs the
+        // directory. So if it was killed after printing anything, the new file is in place.
         Exit::Signal(signal) if !output.is_empty() => Ok(Some(format!(
             "the state was written, but the writer was killed by signal {signal} before it was synced to disk"
         ))),

@@ -1,4 +1,5 @@
-//! The file of gossip keys, written when Serf's queries change them.
+//! Writes the file of gossip keys. The daemon does that when a Serf query, as from `serf keys`, installs, selects or
+//! removes a key.
 
 use std::fs::{self, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Write};
@@ -48,6 +49,7 @@ fn check_not_edited(path: &Path, keys: &KeyRing, known: &KeyRing) -> io::Result<
     }
 }
 
+/// Writes `text` to a temporary file, and renames that to `path`.
 fn replace(path: &Path, text: &str) -> io::Result<()> {
     let new = temp_path(path);
     remove(&new)?;
@@ -58,6 +60,8 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     written
 }
 
+/// Creates the file `path` with `text`, and syncs it. It takes its owner and permissions from `old`, the file to be
+/// replaced.
 fn write_new(path: &Path, text: &str, old: Option<Metadata>) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     if let Some(old) = old {

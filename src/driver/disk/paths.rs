@@ -6,6 +6,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
+/// The default path of the configuration file.
 pub const CONFIG_DEFAULT: &str = "/etc/picored.json";
 /// The suffix of the file with the history of uptime, which is [`beside`] the state file.
 pub const HISTORY: &str = "history";
@@ -44,8 +45,8 @@ pub fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Gives `file` to the owner of `path` or of its directory. Otherwise one run as root would leave files that picored's
-/// usual user cannot read.
+/// Gives `file` to the owner of `path`, or to the owner of its directory if `path` does not exist. Otherwise starting
+/// picored once as root would leave files that its usual user cannot read.
 pub fn give_to_owner(file: &File, path: &Path) {
     let old = fs::metadata(path).or_else(|_| fs::metadata(folder(path)));
     if let (Ok(own), Ok(old)) = (file.metadata(), old)

@@ -15,11 +15,12 @@ use crate::driver::os::clock;
 
 /// Where lines go.
 pub(super) enum Destination {
-    /// Standard error. If that is a terminal, this has a second handle to it, so that non-blocking mode does not
-    /// affect other programs.
+    /// Standard error. If that is a terminal, the `File` is the same terminal opened again in non-blocking mode.
+    /// Setting that mode on stderr itself would affect the other programs that share it.
     Stderr(Option<File>),
+    /// A file that this process writes itself.
     File(LogFile),
-    /// A file that the log writer writes.
+    /// The queue to the *log writer*, the child process that writes the file for the daemon.
     Queue(LogQueue),
 }
 
@@ -29,7 +30,7 @@ impl Destination {
         Self::Stderr(if io::stderr().is_terminal() { reopen() } else { None })
     }
 
-    /// Writes `line`, after a notice if lines were lost before it.
+    /// Writes `line`. If `lost` is not 0, a notice that so many earlier lines were lost comes first.
     pub fn write(&mut self, lost: u32, line: &[u8]) -> io::Result<()> {
         let mut text = Vec::new();
         if lost > 0 {

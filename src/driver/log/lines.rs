@@ -24,11 +24,12 @@ pub struct Lines {
     lost: u32,
     /// The most recent error.
     last_error: Option<io::Error>,
-    /// The configured file and its size limit, while it is not open.
+    /// The path and the size limit of the configured log file, until it has been opened.
     missing: Option<(PathBuf, u64)>,
     /// The path of the log file in use, for [`super::opened`].
     pub(super) opened: Option<Box<str>>,
-    /// Writers that are still finishing a previous log.
+    /// The log writers that were replaced when the log changed. They write their remaining lines, and must then be
+    /// reaped.
     old_writers: Vec<Child>,
 }
 
@@ -37,7 +38,8 @@ impl Lines {
         Self { output, lost: 0, last_error: None, missing: None, opened: None, old_writers: Vec::new() }
     }
 
-    /// Writes to `file`, or to stderr while that cannot be opened.
+    /// Creates a log that writes to `file`, a path with its size limit. Lines go to stderr if there is none, or while
+    /// it cannot be opened.
     pub fn to(file: Option<(&Path, u64)>) -> Self {
         let missing = file.map(|(path, max_size)| (path.to_owned(), max_size));
         Self { missing, ..Self::new(Destination::stderr()) }
@@ -57,14 +59,16 @@ impl Lines {
         match self.output.write(self.lost, line) {
             Ok(()) => self.lost = 0,
             Err(error) => {
-                // An empty line is only another attempt to report earlier losses.
+                // An empty `line` is passed only to get the notice of lost lines written, so it is not a lost line
+                // itself.
                 self.lost = self.lost.saturating_add(u32::from(!line.is_empty()));
                 self.last_error = Some(error);
             }
         }
     }
 
-    /// Writes a line from the daemon's queue. The daemon dropped `lost` lines before it.
+    /// In the log writer: writes a line from the daemon's queue. `lost` is how many lines the daemon had to drop before
+    /// it.
     pub fn put_queued(&mut self, lost: u32, line: &[u8]) {
         self.lost = self.lost.saturating_add(lost);
         self.put(line);
@@ -85,7 +89,7 @@ impl Lines {
         // `file` is what the log writer will write to: the open log, or the one that could not be opened yet. `None` means
         // stderr, which needs a writer only if it is redirected to a file.
         let file = match &self.output {
-            // Writes to a named pipe never block, so they need no log writer.
+            // A named pipe is opened in non-blocking mode, so only other files need the log writer.
             Destination::File(log) if !is_pipe(&log.path) => Some((log.path.clone(), log.max_size)),
             Destination::Stderr(_) if self.missing.is_some() => self.missing.take(),
             Destination::Stderr(None) if is_file(io::stderr()) => None,
@@ -117,11 +121,14 @@ impl Lines {
         }
     }
 
-    /// Returns the file's name and the reason why it cannot be written.
+    /// Says why the log file cannot be opened or written, as `PATH: REASON`. `None` if it works.
     pub fn problem(&self) -> Option<String> {
         let (path, why) = match (&self.missing, &self.output) {
+            // The file could not be opened at all.
             (Some((path, _)), _) => (path, &self.last_error),
+            // The file was moved away, and a new one could not be opened.
             (None, Destination::File(log)) if log.reopen_error.is_some() => (&log.path, &log.reopen_error),
+            // The file is open, but the last write has failed.
             (None, Destination::File(log)) if self.has_lost() => (&log.path, &self.last_error),
             _ => return None,
         };

@@ -15,12 +15,14 @@ pub struct LogFile {
     pub path: PathBuf,
     /// The path with links resolved. Rotation renames this file, not the link.
     real: PathBuf,
+    /// The open file. `None` after a rotation, until the new file has been opened.
     file: Option<File>,
     size: u64,
+    /// The size in bytes at which the file is rotated.
     pub max_size: u64,
     /// The last line was only partly written, because the disk was full.
     torn: bool,
-    /// The open file was moved, and opening `path` again failed with this error.
+    /// The error of opening `path` again after another program has moved the file, if that has failed.
     pub reopen_error: Option<io::Error>,
 }
 
@@ -33,6 +35,7 @@ impl LogFile {
         Ok(Self { path, real, file: Some(file), size, max_size, torn: false, reopen_error: None })
     }
 
+    /// Appends `line`. It first rotates the file if the line would make it too large.
     pub fn write(&mut self, line: &[u8]) -> io::Result<()> {
         self.reopen_if_moved();
         let grown = self.size.saturating_add(line.len() as u64);
@@ -45,6 +48,7 @@ impl LogFile {
             self.file = Some(file);
         }
         let Some(file) = &mut self.file else { return Ok(()) };
+        // End the partly written line first.
         if self.torn {
             file.write_all(b"\n")?;
             self.torn = false;
@@ -90,7 +94,7 @@ impl LogFile {
     }
 }
 
-/// Returns whether `path` is a named pipe. Its reader sees the end of the file when the last writer closes it.
+/// Whether `path` is a named pipe.
 pub fn is_pipe(path: &Path) -> bool {
     std::fs::metadata(path).is_ok_and(|found| found.file_type().is_fifo())
 }
@@ -114,10 +118,11 @@ pub fn nonblocking_options() -> OpenOptions {
     options
 }
 
+/// Opens the file for appending. If this creates the file, it gives it to the owner of its directory.
 fn append(path: &Path) -> io::Result<File> {
     let mut options = nonblocking_options();
     options.append(true).mode(0o640);
-    // Never change the owner of a file that is reached through a link.
+    // `create_new` fails if the path exists or is a link. So the owner of a link's target is never changed.
     match options.clone().create_new(true).open(path) {
         Ok(file) => {
             give_to_owner(&file, folder(path));

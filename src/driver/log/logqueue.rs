@@ -1,7 +1,8 @@
-//! The daemon's side of the log writer ([`super::logwriter`]).
+//! The queue of log lines from the daemon to the *log writer*, the child process that writes the file
+//! ([`super::logwriter`]).
 //!
-//! Lines wait in a socket pair, one per message. The queue starts a writer whenever lines are waiting and none is running.
-//! While the disk hangs the socket fills up, and further lines are dropped.
+//! Lines wait in a socket pair, one per message. The queue starts a writer whenever lines are waiting and none is
+//! running. While the disk hangs the socket fills up, and further lines are dropped.
 
 use core::time::Duration;
 use std::io;
@@ -32,16 +33,21 @@ pub const ERROR_MAX: usize = 512;
 /// The size of the number at the start of each message, which says how many lines were lost before it.
 pub const LOST_COUNT_SIZE: usize = size_of::<u32>();
 
+/// The socket pair with the waiting lines, and the writer that reads from it.
 pub struct LogQueue {
     /// The daemon's end of the socket pair. It sends lines, and receives the writer's errors.
     daemon_end: OwnedFd,
-    /// The writers' end. Keeping it open preserves unwritten lines between writers.
+    /// The end from which the writer reads. The daemon keeps it open too, so that waiting lines survive until the next
+    /// writer starts.
     writer_end: OwnedFd,
     /// The path and size limit, or `None` for stderr.
     file: Option<(PathBuf, u64)>,
+    /// The writer that was started last. It may have exited.
     process: Option<Child>,
-    /// Whether the last line was dropped. The next ones do not wait for room then.
+    /// Whether the last line was dropped. While that is so, a line that finds the queue full is dropped without
+    /// waiting.
     is_full: bool,
+    /// The last error that a writer has reported, unless it has reported success since.
     problem: Option<String>,
 }
 
@@ -107,6 +113,7 @@ impl LogQueue {
 
     /// Waits for the queue to empty. If the disk hangs, the writer stays behind and finishes later.
     pub fn finish(&mut self) {
+        // A writer takes a line out of the queue only after writing it, so an empty queue means that all is written.
         wait_until(FINISH_WAIT_MAX, &mut || {
             self.start();
             // Kill an idle writer, because nothing would reap it after a restart.

@@ -34,19 +34,25 @@ pub fn run(mut args: impl Iterator<Item = OsString>) {
         // Only this process knows how many lines it lost, so it stays until it has logged that.
         let timeout = if log.has_lost() { LOST_RETRY } else { QUIET };
         match poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&timeout)) {
+            // No line has come. Writing an empty one only writes the notice about the lost lines.
             Ok(0) if log.has_lost() => log.put_queued(0, b""),
             Ok(0) => return,
             Err(Errno::INTR) => continue,
             _ => {
+                // `PEEK` leaves the message in the queue, in case this process is killed before it has written the
+                // line.
                 let read = recv(&stdin, &mut message[..], RecvFlags::PEEK | RecvFlags::DONTWAIT);
                 let Ok((length, _)) = read else { return };
                 let received = message.get(..length).unwrap_or_default();
-                // Without a message, the daemon has ended.
+                // A message has the number of lines that the daemon has dropped, and then the line. An empty read means
+                // that the daemon has closed its end.
                 let Some((lost, line)) = received.split_first_chunk::<LOST_COUNT_SIZE>() else { return };
                 log.put_queued(u32::from_ne_bytes(*lost), line);
+                // Remove the message from the queue. Reading one byte discards the rest of it.
                 let _ = recv(stdin.as_fd(), &mut [0][..], RecvFlags::DONTWAIT);
             }
         }
+        // Tell the daemon whenever the error changes, or goes away.
         let why = log.problem().unwrap_or(NO_ERROR.into());
         if why != reported {
             let _ = send(&stdin, cut(&why, ERROR_MAX).as_bytes(), SendFlags::DONTWAIT | SendFlags::NOSIGNAL);

@@ -32,6 +32,7 @@ use destination::{Destination, write_stderr};
 pub use lines::Lines;
 use logfile::LogFile;
 
+/// The process's log. It writes to stderr until the configured log is installed.
 static LINES: Mutex<Lines> = Mutex::new(Lines::new(Destination::Stderr(None)));
 
 /// Logs an event of the driver or of the start-up. The agent's events arrive as [`crate::agent::Action::Log`] instead.
@@ -79,7 +80,7 @@ pub fn init_unopened(config: &config::Log) {
     install(config, Lines::to(config.file.as_deref().map(|path| (Path::new(path), config.max_size))));
 }
 
-/// Switches to another log without touching the disk.
+/// Switches to another log at a reload. The log writer opens the new file, so this does not touch the disk.
 pub fn switch_to(config: &config::Log) {
     init_unopened(config);
     if let Some(mut lines) = lock() {
@@ -88,11 +89,13 @@ pub fn switch_to(config: &config::Log) {
     }
 }
 
+/// Makes `new` the global log, connects the `log` crate to it, and sets the configured level.
 fn install(config: &config::Log, new: Lines) {
     if let Some(mut lines) = lock() {
         lines.switch_to(new);
     }
-    // A logger can be installed only once, so it admits all levels. The `log` crate filters by the configured one.
+    // A logger can be installed only once, but a reload may change the level. So env_logger lets all levels pass, and
+    // `set_max_level` does the filtering.
     let _ = env_logger::Builder::new()
         .filter_module(env!("CARGO_CRATE_NAME"), LevelFilter::Trace)
         .format(|out, record| format(out, clock::unix_now(), record.level(), &record.args().to_string()))
@@ -101,7 +104,8 @@ fn install(config: &config::Log, new: Lines) {
     log::set_max_level(config.level);
 }
 
-/// Checks that a reload can switch to `file`. The file in use is not checked, because its disk may hang.
+/// Checks that a reload can switch to the log `file`, by opening it. That is skipped if it is `opened`, the file
+/// already in use, whose disk may hang. On success, the answer is an empty text.
 pub fn try_file(file: Option<&str>, opened: &str, disk: &mut Disk) -> Answer {
     disk.ask(|| {
         if let Some(path) = file

@@ -45,7 +45,7 @@ impl Datagrams {
     /// that no other program can share the port later.
     pub(super) fn bind_advertised(&self, addr: SocketAddr) -> io::Result<UdpSocket> {
         let own = unbound_socket(addr.ip(), SocketType::DGRAM)?;
-        // The address may appear later, as a floating address does.
+        // `FREEBIND` allows binding an address that the machine does not have yet, such as a floating address.
         match addr {
             SocketAddr::V4(_) => sockopt::set_ip_freebind(&own, true)?,
             SocketAddr::V6(_) => sockopt::set_ipv6_freebind(&own, true)?,

@@ -55,8 +55,8 @@ pub fn lacks_resources(error: &io::Error) -> bool {
     Errno::from_io_error(error).is_some_and(|errno| lacks.contains(&errno))
 }
 
-/// Returns whether an immediate error of `connect` means that this machine has no route. The same errors come from a
-/// router if they arrive later.
+/// Whether an error means that this machine has no route to the target. Use it only for an error that `connect` returns
+/// at once. If the same error arrives later, it comes from a router on the way.
 pub fn is_without_route(error: &io::Error) -> bool {
     let without = [Errno::NETUNREACH, Errno::HOSTUNREACH, Errno::AFNOSUPPORT];
     Errno::from_io_error(error).is_some_and(|errno| without.contains(&errno))

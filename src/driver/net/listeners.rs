@@ -19,8 +19,8 @@ const IPPROTO_TCP: u8 = 6;
 pub struct Listeners(OwnedFd);
 
 impl Listeners {
-    /// Opens the netlink socket, and tests it with `known`, the address of a listener that exists. Returns `None` if
-    /// the kernel does not find that one, because then netlink is forbidden or the module `tcp_diag` is missing.
+    /// Opens the netlink socket, and tests it by asking for `known`, the address of a listener that exists. Returns
+    /// `None` if the test fails, which means that netlink is forbidden or the kernel module `tcp_diag` is missing.
     pub fn open(known: SocketAddr) -> Option<Self> {
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK; // the kernel answers synchronously
         let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, Some(netlink::SOCK_DIAG));
@@ -29,6 +29,8 @@ impl Listeners {
 
     /// Whether a connection to `addr` would find a listener, including one on a wildcard address.
     pub fn exists(&self, addr: SocketAddr) -> bool {
+        // Only the reply's length (4 bytes) and type (2 bytes) are read. Without a listener, the type is that of an
+        // error.
         let mut reply = [0; 6]; // the length and the type; the kernel discards the rest
         send(&self.0, &request(addr), SendFlags::empty()).is_ok()
             && recv(&self.0, &mut reply, RecvFlags::empty()).is_ok()
@@ -41,9 +43,11 @@ impl Listeners {
 fn request(addr: SocketAddr) -> [u8; REQUEST_SIZE] {
     let family = if addr.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
     let mut bytes = [0; REQUEST_SIZE];
+    // The header: the length, the type and the flags.
     bytes[..4].copy_from_slice(&(REQUEST_SIZE as u32).to_ne_bytes());
     bytes[4..6].copy_from_slice(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
     bytes[6..8].copy_from_slice(&NLM_F_REQUEST.to_ne_bytes());
+    // The request: the family and the protocol, and then the local port and address of the wanted socket.
     bytes[16..18].copy_from_slice(&[family.as_raw() as u8, IPPROTO_TCP]);
     bytes[24..26].copy_from_slice(&addr.port().to_be_bytes()); // idiag_sport
     match addr.ip() {

@@ -16,9 +16,11 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// Connects to `target`. `timeout` limits the connecting and the request together.
     pub fn open(target: &Target, timeout: Duration) -> io::Result<Self> {
         let addr = target.addr().ok_or(ErrorKind::Unsupported)?;
         let deadline = Cell::new(Instant::now() + timeout);
+        // A target on `localhost` has a fallback: ::1 is tried if 127.0.0.1 refuses the connection.
         let stream = match (TcpStream::connect_timeout(&addr, timeout), target.fallback()) {
             (Err(error), Some(addr)) if error.kind() == ErrorKind::ConnectionRefused => {
                 TcpStream::connect_timeout(&addr, timeout).map_err(|_| error)?
@@ -38,6 +40,7 @@ impl Connection {
         // A server may answer and close without reading the whole request, so only the read reports an error.
         let _ = stream.write_all(exchange.request());
         let mut buffer = [0; 16 * 1024];
+        // Whether the outcome is known, although the response has not ended.
         let mut is_judged = false;
         loop {
             let outcome = match stream.read(&mut buffer) {
@@ -45,9 +48,12 @@ impl Connection {
                 Ok(count) => exchange.feed(&buffer[..count]),
                 Err(error) => Some(match error.kind() {
                     ErrorKind::Interrupted => continue,
-                    // Many servers close without TLS's close_notify. The framing shows whether anything is missing.
+                    // Many servers close without TLS's close_notify. HTTP's own lengths show whether anything is
+                    // missing.
                     ErrorKind::UnexpectedEof => exchange.end(),
+                    // A reset counts as an ordinary close before any answer, or once the outcome is known.
                     ErrorKind::ConnectionReset => exchange.handle_reset().ok_or(error)?,
+                    // If only the rest of the body is late, the outcome that is already known counts.
                     ErrorKind::TimedOut => exchange.verdict().cloned().ok_or(error)?,
                     _ => return Err(error),
                 }),
@@ -55,6 +61,7 @@ impl Connection {
             if let Some(outcome) = outcome {
                 return Ok(outcome);
             }
+            // Once the outcome is known, shorten the deadline. The rest is read only briefly, to let the server finish.
             if exchange.verdict().is_some() && !is_judged {
                 is_judged = true;
                 self.deadline.set(Instant::now() + rest_limit(self.time_left().unwrap_or_default()));

@@ -22,7 +22,7 @@ pub struct Sockets {
     pub listener: TcpListener,
     /// The address that the sockets are bound to.
     pub local: SocketAddr,
-    /// The peers that decide which address to advertise if none is configured.
+    /// The targets of the setting `join`. They are kept for choosing the address to advertise, if none is configured.
     pub join: Vec<Target>,
     /// The preferred source address of packets and connections.
     preferred: IpAddr,
@@ -33,7 +33,8 @@ pub struct Sockets {
 }
 
 impl Sockets {
-    /// Tries `addrs` in turn. A port that is taken ends the search: the next address would only hide it.
+    /// Binds the first of `addrs` that works. If the port is in use, it fails without trying further addresses, because
+    /// binding one of those would hide that another program has the port.
     pub fn bind(addrs: &[SocketAddr]) -> Result<Self, BindError> {
         let mut failed = None;
         for &addr in addrs {
@@ -46,7 +47,7 @@ impl Sockets {
                 io::ErrorKind::AddrNotAvailable | io::ErrorKind::NetworkDown => {
                     failed = Some(BindError::NotYet(addr));
                 }
-                // An earlier address may still appear, so that error is the one to report.
+                // An earlier address was not available yet. Keep that error, because it makes the caller try again.
                 _ if matches!(failed, Some(BindError::NotYet(_))) => {}
                 _ => failed = Some(BindError::Other(addr, error)),
             }
@@ -59,7 +60,7 @@ impl Sockets {
         let udp = std::net::UdpSocket::from(bound_socket(addr, SocketType::DGRAM)?);
         let local = udp.local_addr()?; // the kernel has replaced port 0
         let stream = bound_socket(local, SocketType::STREAM)?;
-        rustix::net::listen(&stream, 128)?;
+        rustix::net::listen(&stream, 128)?; // the backlog of connections
         Ok(Self {
             udp: Datagrams { main: UdpSocket::from_std(udp), advertised: None },
             listener: TcpListener::from_std(std::net::TcpListener::from(stream)),
@@ -89,11 +90,14 @@ impl Sockets {
         self.looks_spoofed = self.udp.advertised.is_some() && looks_spoofed(self.preferred);
     }
 
-    /// Whether [`Self::check_routes`] should run before its usual time. `source_failed` is the last value of that field.
+    /// Whether [`Self::check_routes`] should run before its usual time. `source_failed` is the value that the caller
+    /// has just taken out of the field of that name.
     pub fn needs_route_check(&self, source_failed: bool) -> bool {
-        // Datagrams from a lost IPv6 address are sent without an error, so only the check would stop them.
+        // If the machine has lost an IPv6 address, connecting from it fails, but datagrams still leave from it without
+        // an error. Only `check_routes` stops those.
         let may_have_lost_ipv6 = source_failed && self.preferred.is_ipv6();
-        // While the preferred address is not used, the check lets this node return to it soon.
+        // While the preferred address looks spoofed, frequent checks let this node use it again soon after the routes
+        // are repaired.
         self.looks_spoofed || may_have_lost_ipv6
     }
 
@@ -113,7 +117,7 @@ impl Sockets {
         TcpStream::connect(to)
     }
 
-    /// Sends one datagram. From a dual stack socket IPv4 addresses are written as mapped ones.
+    /// Sends one datagram, from the preferred address if possible.
     pub fn send(&mut self, packet: &[u8], to: SocketAddr) -> io::Result<()> {
         if let Some(socket) = &self.udp.advertised
             && self.uses_preferred(to.ip())
@@ -123,6 +127,7 @@ impl Sockets {
                 Err(_) => self.source_failed = true,
             }
         }
+        // An IPv6 socket reaches an IPv4 address through its mapped form, such as `::ffff:192.0.2.1`.
         let to = match (self.local, to.ip()) {
             (SocketAddr::V6(_), IpAddr::V4(ip)) => SocketAddr::new(ip.to_ipv6_mapped().into(), to.port()),
             _ => to,

@@ -18,7 +18,8 @@ pub(super) fn is_same_scope(from: IpAddr, to: IpAddr) -> bool {
         && is_private(from) == is_private(to)
 }
 
-/// Returns whether routers would drop packets from this source address.
+/// Whether routers would drop packets from this source address: it is an IPv6 address that the machine does not have,
+/// or a public address whose packets leave through another interface.
 pub(super) fn looks_spoofed(from: IpAddr) -> bool {
     if from.is_ipv6() && !is_own(from) {
         return true;
@@ -26,12 +27,13 @@ pub(super) fn looks_spoofed(from: IpAddr) -> bool {
     !is_private(from) && leaves_elsewhere(from)
 }
 
-/// Returns whether packets from this address leave through an interface that does not have it. Addresses on loopback
-/// and dummy interfaces are meant for that, and do not count.
+/// Whether packets from this address to the internet leave through another interface than the one that has the address.
+/// This is false for an address on a loopback or dummy interface, whose packets always have to leave through another
+/// one.
 fn leaves_elsewhere(from: IpAddr) -> bool {
     let owner = routes::addresses().into_iter().find(|own| own.ip == from).map(|own| own.interface);
     let outgoing = routes::interface_to(internet_address(from.is_ipv6()), from);
     let (Some(owner), Some(outgoing)) = (owner, outgoing) else { return false };
-    // For IPv6, the kernel reports a missing route as a route through `lo`.
+    // `outgoing` is tested too, because for IPv6 the kernel reports a missing route as a route through `lo`.
     owner != outgoing && !routes::is_local_only(owner) && !routes::is_local_only(outgoing)
 }

@@ -38,7 +38,7 @@ pub(super) fn connect_from(from: IpAddr, to: SocketAddr) -> io::Result<TcpStream
     }
 }
 
-/// Returns whether a non-blocking connect has succeeded, or its error.
+/// Checks on a non-blocking connect. Returns true once it has succeeded, false while it is under way, or its error.
 pub fn finish_connect(socket: impl AsFd) -> io::Result<bool> {
     sockopt::socket_error(&socket)??;
     match getpeername(&socket) {

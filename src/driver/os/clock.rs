@@ -7,14 +7,16 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::time::Instant;
 
-/// Reads `CLOCK_BOOTTIME`. It includes suspended time, so the agent notices a suspension as a late loop.
+/// Reads `CLOCK_BOOTTIME`. That clock goes on while the machine is suspended, so afterwards the agent sees that the
+/// event loop has woken up late.
 pub fn now() -> Instant {
     Instant::BOOT + Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
 }
 
 /// Returns when process 1 started. In a container that is later than the host's boot.
 pub fn started() -> Instant {
-    // proc_pid_stat(5): the 20th field after the name, in hundredths of a second on all that we run on.
+    // proc_pid_stat(5): `starttime` is the 20th field after the process's name. It counts ticks since the boot, and a
+    // tick is 10 ms on all supported platforms.
     let stat = std::fs::read_to_string("/proc/1/stat").unwrap_or_default();
     let ticks = stat.rsplit_once(") ").and_then(|(_, fields)| fields.split(' ').nth(19)?.parse::<u64>().ok());
     Instant::BOOT + Duration::from_millis(10 * ticks.unwrap_or(0))

@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal, Write};
 
 use super::exit;
 
+/// Prints `text` to standard output. Returns `exit::DONE`, or the exit code for a failed write.
 pub fn print(text: &str) -> u8 {
     let mut out = io::stdout().lock();
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
@@ -42,6 +43,8 @@ pub fn fail(code: u8, text: &str) -> u8 {
     code
 }
 
+/// Prints the text of an `Ok` to standard output. For an `Err`, prints its message to standard error and returns
+/// `code`.
 pub fn print_or_fail(result: Result<String, String>, code: u8) -> u8 {
     result.map_or_else(|error| fail(code, &error), |text| print(&text))
 }

@@ -6,6 +6,7 @@ use std::io::{self, Read, Write};
 #[derive(Default)]
 pub struct Unsent {
     bytes: Vec<u8>,
+    /// How many of `bytes` are already written.
     sent: usize,
 }
 
@@ -58,7 +59,7 @@ pub fn write_some(to: &mut impl Write, bytes: &[u8], sent: &mut usize) -> io::Re
     Ok(true)
 }
 
-/// Reads without blocking. Returns `None` if nothing is there now, and no bytes at the end of the input.
+/// Reads without blocking. Returns `None` if nothing has arrived yet, and an empty slice at the end of the input.
 pub fn read_some<'a>(from: &mut impl Read, buffer: &'a mut [u8]) -> io::Result<Option<&'a [u8]>> {
     loop {
         match from.read(buffer) {

@@ -1,7 +1,7 @@
 //! Reports to the service manager with systemd's `sd_notify` protocol.
 //!
 //! Sending never blocks, and errors are ignored. Without `NOTIFY_SOCKET` this module does nothing. Children do not
-//! inherit the variables, but a restart keeps them and the process id.
+//! inherit systemd's environment variables. A restart keeps those variables and the process id, so reporting goes on.
 
 use core::time::Duration;
 use std::env;
@@ -15,9 +15,11 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::time::Instant;
 
+/// The environment variable with the address of the manager's socket.
 const SOCKET: &str = "NOTIFY_SOCKET";
-/// The watchdog's timeout in microseconds, and the process that it applies to.
+/// The environment variable with the watchdog's timeout in microseconds.
 const WATCHDOG: &str = "WATCHDOG_USEC";
+/// The environment variable with the id of the process that the watchdog applies to.
 const WATCHDOG_PID: &str = "WATCHDOG_PID";
 /// The variables to remove when starting a process that is not the service.
 pub const VARIABLES: [&str; 3] = [SOCKET, WATCHDOG, WATCHDOG_PID];
@@ -31,13 +33,14 @@ pub struct Notify {
     socket: Option<UnixDatagram>,
     /// Half of the watchdog's timeout, if there is a watchdog.
     interval: Option<Duration>,
+    /// When the next watchdog ping is due.
     next: Instant,
     is_stopping: bool,
 }
 
 impl Notify {
-    /// Reads the manager's variables, and ignores unusable values. The manager itself reports a service that stays
-    /// silent.
+    /// Reads the manager's environment variables. Unusable values are ignored without a warning, because the manager
+    /// itself reports a service from which it hears nothing.
     pub fn from_env(now: Instant) -> Self {
         let socket = env::var_os(SOCKET).and_then(|name| open(&name).ok());
         // Without `WATCHDOG_PID`, the watchdog applies to this process.
@@ -111,7 +114,7 @@ fn open(name: &OsStr) -> io::Result<UnixDatagram> {
     Ok(socket)
 }
 
-/// Appends `status` as a single line.
+/// Builds a message from the line `first`, which may be empty, and a `STATUS=` line with `status`.
 fn with_status(first: &str, status: &str) -> String {
     let status: String =
         status.chars().map(|c| if c.is_control() { ' ' } else { c }).take(STATUS_MAX).collect();

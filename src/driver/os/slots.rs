@@ -21,6 +21,7 @@ const FIRST: usize = 8;
 /// What every connection is registered for.
 pub const READ_WRITE: Interest = Interest::READABLE.add(Interest::WRITABLE);
 
+/// The size of the table: room for gossip connections, checks' connections, control clients and children.
 pub const SLOTS_MAX: usize = STREAMS_MAX + ATTEMPTS_MAX + CLIENTS_MAX + CHILDREN_MAX;
 
 /// A table of at most [`SLOTS_MAX`] entries. A closed index is not reused before [`Slots::release_closed`], so that an
@@ -92,7 +93,7 @@ impl<T> Slots<T> {
         self.slots.into_iter().flatten()
     }
 
-    /// One past the last number in use.
+    /// The end of the range of indexes: every entry has an index below it.
     pub fn end(&self) -> usize {
         self.slots.len()
     }

@@ -46,7 +46,7 @@ pub enum Opened {
     Ready(Box<Sources>, SocketAddr),
     /// The operator stopped or restarted the daemon while it waited.
     Ended(Ended),
-    /// The configuration must be loaded again.
+    /// The start-up must begin again by loading the configuration, because of a reload or a changed host name.
     StartOver(Poller),
 }
 
@@ -63,18 +63,21 @@ impl Sources {
         join: &[Target],
     ) -> Result<Opened, Failure> {
         let mut waiting = NetworkWait::new(poller, config_file, Path::new(&*config.control))?;
+        // Bind the gossip port. `Break` means that the operator has asked for a stop, a restart or a reload meanwhile.
         let mut sockets = match waiting.wait_for(|| bind_once(&config.bind))? {
             Continue(sockets) => sockets,
             Break(interrupt) => return Ok(waiting.end(interrupt)),
         };
 
+        // Find the address to advertise.
         let local = sockets.local;
         let advertise = match waiting.wait_for(|| Ok(find_advertise(config, local, join)))? {
             Continue(advertise) => advertise,
             Break(interrupt) => return Ok(waiting.end(interrupt)),
         };
 
-        // DHCP often sets the host name together with the address, and the node's name defaults to it.
+        // DHCP often sets the host name together with the address. The node's name defaults to the host name, so the
+        // configuration must then be loaded again.
         if files::host_name() != host_name {
             log::info(LogEvent::Restart, &"the host name changed while picored waited for its address");
             return Ok(Opened::StartOver(waiting.poller));
@@ -103,7 +106,8 @@ impl Sources {
     }
 }
 
-/// The poll, with the signals registered. It is kept when the start-up begins again, so that no signal gets lost.
+/// The epoll instance, with the signals registered. It is kept when the start-up begins again, so that no signal gets
+/// lost.
 pub struct Poller {
     poll: Poll,
     signals: Signals,
@@ -120,7 +124,8 @@ impl Poller {
     }
 }
 
-/// The file that must be valid before the daemon accepts a reload or a restart during start-up.
+/// The configuration file. While the daemon waits for the network, it accepts a reload or a restart only if this file
+/// is valid.
 #[derive(Clone, Copy)]
 pub struct ConfigFile<'a> {
     pub path: &'a Path,

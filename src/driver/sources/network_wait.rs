@@ -31,12 +31,12 @@ pub(super) struct NetworkWait<'a> {
     pub poller: Poller,
     pub control: ControlSocket,
     clients: Vec<Client>,
-    /// systemd's watchdog keeps running across a restart, so it must be fed here too.
+    /// The messages to systemd. Its watchdog keeps running across a restart, so it must be pinged during this wait too.
     pub notify: Notify,
     config_file: ConfigFile<'a>,
 }
 
-/// A request that ends the wait. If several arrive together, the greatest wins.
+/// A request that ends the wait. If several arrive together, the one that is listed last here wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Interrupt {
     Reload,
@@ -113,7 +113,8 @@ impl<'a> NetworkWait<'a> {
                 _ => {}
             }
             self.accept_clients();
-            // Signals come last, because a restart would lose one that is still pending.
+            // Look at the signals after the clients. If a client has asked for a restart, a stop signal that is still
+            // pending would otherwise be lost.
             let from_clients = self.answer_clients(why);
             let from_signals = self.handle_signals();
             if let Some(interrupt) = from_clients.max(from_signals) {
@@ -135,11 +136,13 @@ impl<'a> NetworkWait<'a> {
         interrupt
     }
 
+    /// Accepts the waiting connections. If there are too many clients, the oldest is dropped.
     fn accept_clients(&mut self) {
         while let Ok((socket, _)) = self.control.listener.accept() {
             if self.clients.len() >= CLIENTS_MAX {
                 self.clients.remove(0);
             }
+            // Only the agent uses a client's id, and there is no agent yet.
             let mut client = Client::new(0, socket);
             if client.register(self.poller.poll.registry(), CONTROL).is_ok() {
                 self.clients.push(client);
@@ -165,7 +168,7 @@ impl<'a> NetworkWait<'a> {
                     }
                     Err(error) => error_line(&error),
                 };
-                if client.reply(&reply, false).is_err() {
+                if client.reply(&reply, /* is_last */ false).is_err() {
                     return false;
                 }
             }

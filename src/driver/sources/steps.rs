@@ -13,7 +13,8 @@ use crate::driver::net::{BindError, Sockets, advertise};
 use crate::driver::os::{clock, exit};
 use crate::membership::Target;
 
-/// How long after boot to wait for IPv4 before settling for IPv6. The choice is final, and may end up in DNS.
+/// How long after boot to wait for an IPv4 address, if only IPv6 is up. The wait is worthwhile because the running
+/// daemon never switches to the other family, and the address may be published in DNS.
 const IPV4_COMES_WITHIN: Duration = Duration::from_secs(60);
 
 /// The result of a step of the start-up that needs the network.
@@ -35,6 +36,7 @@ pub(super) fn bind_once(bind: &[SocketAddr]) -> Result<Readiness<Sockets>, Failu
 /// Returns the address to advertise, or the reason why there is none yet.
 pub(super) fn find_advertise(config: &Config, local: SocketAddr, join: &[Target]) -> Readiness<SocketAddr> {
     if let Some(addr) = config.advertise {
+        // The port is 0 if the setting names none.
         return Readiness::Ready(if addr.port() == 0 {
             SocketAddr::new(addr.ip(), local.port())
         } else {

@@ -1,10 +1,11 @@
-//! The one rule for children that touch a disk: one at a time for each job, with a deadline.
+//! Starts the children that may block on a disk, enforces their deadlines, and passes their results on.
 //!
-//! A child that misses its deadline is *late*: its job fails at once, and the child is killed. A hung disk can keep it
-//! alive. Until it has exited, the same job fails without starting another child.
+//! A *job* here is a kind of such work, for example writing the state file, and not a handler's job. Each job has at
+//! most one child at a time.
 //!
-//! A *job* is a kind of work here, such as writing the state file, and not a handler's job. The *audit* compares DNS with
-//! the published sets.
+//! A child that misses its deadline is *late*. Its job is reported as failed at once, and the child is killed; only the
+//! one that writes the state file gets more time first. A hung disk can keep a killed child alive. Until it has exited,
+//! the same job fails without starting another child.
 
 use core::time::Duration;
 
@@ -25,23 +26,24 @@ impl DiskJob {
     /// How long the child may take before it is late.
     pub fn time_max(&self) -> Duration {
         Duration::from_secs(match self {
-            // These two delay a run.
+            // A handler's run waits for these two, so they are short.
             Self::WriteState => 5,
             Self::ReadSecrets(_) => 3,
-            // Shorter than the command line's timeout.
+            // Shorter than the time for which the command line waits for a reply.
             Self::ReadConfig | Self::WriteKeys => 7,
-            // These may ask name servers.
+            // These may ask name servers. The audit does so to compare DNS with the published sets.
             Self::History(_) | Self::Audit | Self::Standby(StandbyJob::LookUp) => 60,
             Self::HandOver(HandOverJob::Mark) => 10,
             // This tests the hand-over, with several requests for each site.
             Self::HandOver(HandOverJob::Prove) => 600,
-            // It may count all rows of a site's database.
+            // Inspecting the primary's data may count all rows of a site's database.
             Self::Standby(StandbyJob::Inspect) => 600,
             // A first copy may have many gigabytes.
             Self::Standby(StandbyJob::Copy) => 6 * 3_600,
         })
     }
 
+    /// The error message for a child that has missed its deadline.
     pub fn late_text(&self) -> String {
         let secs = self.time_max().as_secs();
         match self {
@@ -63,34 +65,38 @@ impl DiskJob {
 }
 
 impl Driver {
+    /// The child of this job, late or not, if it has not been reaped yet.
     pub fn disk_child(&self, kind: &DiskJob) -> Option<&Child> {
         self.find_child(&|purpose| matches!(purpose, Purpose::Disk(its) if its == kind))
     }
 
-    /// Whether a result of this job is still to come. Further work must wait for it.
+    /// Whether a child is doing this job and is not late, so that its result is still to come.
     pub fn is_busy(&self, kind: &DiskJob) -> bool {
         self.disk_child(kind).is_some_and(|child| !child.is_late)
     }
 
-    /// Starts the child for a job, unless its last one is still there. The deadline counts from `since`. After `Ok`,
-    /// [`Self::disk_job_ended`] follows exactly once.
+    /// Starts `command` as the child for the job `kind`. It fails if the job's previous child has not exited. The
+    /// deadline counts from `since`. After `Ok`, [`Self::disk_job_ended`] follows exactly once.
     pub fn start_disk_job(
         &mut self,
         since: Instant,
         kind: DiskJob,
-        job: ChildCommand<'_>,
+        command: ChildCommand<'_>,
     ) -> Result<(), String> {
         if self.disk_child(&kind).is_some() {
             return Err(kind.late_text());
         }
         let deadline = since + kind.time_max();
         let task = kind.task();
-        self.start_child(job, Purpose::Disk(kind), Some(deadline))
+        self.start_child(command, Purpose::Disk(kind), Some(deadline))
             .map_err(|error| format!("no process can be started to {task}: {error}"))
     }
 
-    /// Kills a child that has reached its deadline, and reports its disk job as failed. Only the state's writer gets
-    /// more time first. A look-up is reported when its child has exited.
+    /// Kills the child at `index` in `slots`, which has reached its deadline, and reports its job as failed. The child
+    /// that writes the state file is reported as failed too, but is killed only after a further [`WRITER_MAX`].
+    ///
+    /// This also kills a child that is too slow in looking up a host name. That failure is reported when the child has
+    /// exited.
     pub fn child_timeout(&mut self, now: Instant, index: usize) {
         let Some(Slot::Child(child)) = self.slots.get_mut(index) else { return };
         let was_late = core::mem::replace(&mut child.is_late, true);
@@ -108,6 +114,7 @@ impl Driver {
         }
     }
 
+    /// Passes the result of a job to the code that waits for it.
     pub fn disk_job_ended(&mut self, now: Instant, kind: &DiskJob, result: DiskResult<'_>) {
         match kind {
             DiskJob::WriteState => self.state_written(now, result),

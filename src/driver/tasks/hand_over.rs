@@ -1,4 +1,7 @@
-//! Runs the children that test the hand-over and write its marks, and those of a standby.
+//! Starts two kinds of children, and passes their results to the agent.
+//!
+//! The children for the hand-over test it, or write its marks. The children for a site with a standby copy the data,
+//! inspect it on the primary, or look up which servers are in DNS.
 
 use std::borrow::Cow;
 
@@ -17,6 +20,7 @@ impl Driver {
         }
     }
 
+    /// Gives the agent the child's output, or `None` if the child has failed.
     pub fn hand_over_ended(&mut self, now: Instant, job: HandOverJob, result: DiskResult<'_>) {
         let output = output_of(result);
         if let Err(why) = &output {
@@ -38,6 +42,7 @@ impl Driver {
     }
 }
 
+/// The child's output if it has exited with 0, and otherwise an error message.
 fn output_of(result: DiskResult<'_>) -> Result<Cow<'_, str>, String> {
     let (exit, output) = result?;
     let text = String::from_utf8_lossy(output);

@@ -12,6 +12,7 @@ use crate::driver::{Driver, Slot};
 use crate::text::printable;
 use crate::time::Instant;
 
+/// The child that updates the history's file.
 const WRITER: DiskJob = DiskJob::History(HistoryJob::Write);
 /// How long an exit waits for the last write.
 const LAST_WRITE_MAX: Duration = Duration::from_secs(2);
@@ -24,6 +25,8 @@ impl Driver {
         }
     }
 
+    /// Gives the agent the child's output. After a failure, the error is that output, or the exit status if there is
+    /// none.
     pub fn history_ended(&mut self, now: Instant, job: HistoryJob, result: DiskResult<'_>) {
         let output =
             result.and_then(|(exit, output)| match (exit, str::from_utf8(output).unwrap_or_default()) {
@@ -38,6 +41,7 @@ impl Driver {
     /// restart. The child gets an empty path for the configuration, so that it spends no time on asking name servers.
     pub fn finish_history(&mut self, now: Instant) {
         let Some(input) = self.agent.last_history(now) else { return };
+        // An earlier writer may still run.
         if let Some(earlier) = self.disk_child(&WRITER) {
             earlier.signal(Signal::Kill);
         }
@@ -46,6 +50,7 @@ impl Driver {
             Purpose::Disk(WRITER),
             None,
         );
+        // The event loop no longer runs, so feed, read and reap the writers here until none is left.
         wait_until(LAST_WRITE_MAX, &mut || {
             for index in 0..self.slots.end() {
                 if let Some(Slot::Child(child)) = self.slots.get_mut(index)

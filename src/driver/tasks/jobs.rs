@@ -24,13 +24,16 @@ const RESOLVE_MAX: Duration = Duration::from_secs(10);
 const KILL_MAX: Duration = Duration::from_secs(2);
 
 impl Driver {
+    /// Starts a handler. If that fails, the agent is told at once.
     pub fn start_run(&mut self, now: Instant, id: RunId, run: &mut Run) {
+        // The filter will mask the handler's secrets in its output.
         let filter = self.output_filter(&run.handler);
         if let Err(error) = self.start_child(ChildCommand::run(run), Purpose::Run { id, filter }, None) {
             self.agent.handle_exit(now, id, not_started(&error), &[]);
         }
     }
 
+    /// Starts the child that looks up the addresses of `host`.
     pub fn start_resolve(&mut self, now: Instant, id: ResolveId, host: &str) {
         let deadline = Some(now + RESOLVE_MAX);
         if let Err(error) = self.start_child(ChildCommand::resolve(host), Purpose::Resolve { id }, deadline) {
@@ -44,10 +47,13 @@ impl Driver {
             .start_disk_job(now, DiskJob::Audit, ChildCommand::audit(&self.reader.path, questions))
             .is_err()
         {
+            // An empty output tells the agent that the child has failed.
             self.agent.handle_audit(now, "");
         }
     }
 
+    /// Starts a child and gives it a slot. `deadline` is `None` if the driver does not limit its time, as for checks
+    /// and handlers, whose timeouts the agent enforces.
     pub fn start_child(
         &mut self,
         job: ChildCommand<'_>,
@@ -55,7 +61,8 @@ impl Driver {
         deadline: Option<Instant>,
     ) -> io::Result<()> {
         let full = || io::Error::other("too many child processes");
-        // The state writer has a reserved place, so that hung children cannot keep it out.
+        // The child that writes the state file may exceed the limit by one, so that hung children cannot prevent a
+        // write.
         let room = CHILDREN_MAX + usize::from(matches!(purpose, Purpose::Disk(DiskJob::WriteState)));
         if self.slots.count(|slot| matches!(slot, Slot::Child(_))) >= room {
             return Err(full());
@@ -73,6 +80,7 @@ impl Driver {
         Ok(())
     }
 
+    /// Writes the input and reads the output of a child whose pipes are ready.
     pub fn child_event(&mut self, index: usize) {
         if let Some(Slot::Child(child)) = self.slots.get_mut(index) {
             child.handle_ready(self.poll.registry(), token(index), read_buffer(&mut self.scratch));
@@ -98,26 +106,30 @@ impl Driver {
         Some((*child, exit))
     }
 
+    /// Passes the result of a reaped child on, according to its purpose.
     pub fn child_ended(&mut self, now: Instant, mut child: Child, exit: Exit) {
         let output = child.output().to_vec();
         match &child.purpose {
             Purpose::Run { id, filter } => {
+                // While a handler fails, its secrets are read again periodically, in case the operator repairs them.
                 self.preparing.set_failed(&filter.handler, exit != Exit::Code(0));
                 self.agent.handle_exit(now, *id, exit, &filter.output(&output));
             }
             Purpose::Check { id, target } => {
+                // Remember the certificate chain that the child has verified, so that the next check need not.
                 if target.is_https() {
                     self.trusted.note(&output);
                 }
                 self.agent.handle_attempt(now, *id, check_outcome(target, &exit, &output));
             }
             Purpose::Resolve { id } => match resolved(&exit, &output) {
+                // The text is the error in case `addresses` is empty.
                 Ok(addresses) => self.agent.handle_resolved(now, *id, &addresses, "no address"),
                 Err(error) => self.agent.handle_resolved(now, *id, &[], &error),
             },
             Purpose::Disk(kind) if !child.is_late => self.disk_job_ended(now, kind, Ok((&exit, &output))),
-            // The writer was late, so its failure is already reported. But it may have written
-            // the file, and a newer state may be waiting.
+            // The state's writer is the exception among late children. Its failure is already reported, but it may
+            // still have written the file, and a newer state may be waiting for it to end.
             Purpose::Disk(DiskJob::WriteState) => self.state_written(now, Ok((&exit, &output))),
             Purpose::Disk(_) => {}
         }
@@ -138,6 +150,7 @@ impl Driver {
         });
     }
 
+    /// Signals a handler's run. If the run has not started yet, it is cancelled instead.
     pub fn signal_run(&mut self, now: Instant, id: RunId, signal: Signal) {
         if self.cancel_waiting_run(now, id) {
             return;
@@ -145,7 +158,8 @@ impl Driver {
         self.signal_child(signal, |purpose| matches!(purpose, Purpose::Run { id: its, .. } if *its == id));
     }
 
-    /// Closes the attempt's connection without a result, or signals its child, whose exit is reported as usual.
+    /// Aborts an attempt of a check. If it is a connection, that is closed, and no result is reported. If it is a
+    /// child, that gets `signal`, and its exit is reported as usual.
     pub fn abort_attempt(&mut self, id: AttemptId, signal: Signal) {
         let wanted = |slot: &Slot| matches!(slot, Slot::Attempt(attempt) if attempt.id == id);
         if let Some(index) = self.slots.find(wanted) {

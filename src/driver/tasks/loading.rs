@@ -24,16 +24,18 @@ pub enum ReadRequest {
 /// The pending reads of the configuration and writes of the key file.
 #[derive(Default)]
 pub struct Loading {
-    /// Requests that the running child will answer.
+    /// The requests to read the configuration that the running child will answer.
     asked: Vec<ReadRequest>,
-    /// Later requests. They need a new child, because the running one may have read an older file.
+    /// The requests that came after that child had started. They need a new child, because the file may have been
+    /// edited since.
     next: Vec<ReadRequest>,
-    /// Pending writes of the key file, oldest first. A running child makes the first.
+    /// The pending writes of the key file, oldest first. If a child is writing the file, it works on the first entry.
     keys: VecDeque<KeysToWrite>,
 }
 
 /// A pending write of the key file.
 struct KeysToWrite {
+    /// The Serf query that has asked for the change, and is answered after the write.
     id: QueryId,
     path: Box<str>,
     keys: KeyRing,
@@ -49,6 +51,7 @@ impl Driver {
         self.start_reader(now);
     }
 
+    /// Starts a child for the waiting requests, unless one is already reading the configuration.
     fn start_reader(&mut self, now: Instant) {
         if self.loading.next.is_empty() || self.is_busy(&DiskJob::ReadConfig) {
             return;
@@ -61,6 +64,7 @@ impl Driver {
         }
     }
 
+    /// Answers the requests that have waited for this child, and starts another for the requests that came meanwhile.
     pub fn config_read(&mut self, now: Instant, result: DiskResult<'_>) {
         let output = whole_output(result);
         for request in core::mem::take(&mut self.loading.asked) {
@@ -73,9 +77,10 @@ impl Driver {
     fn answer_read(&mut self, now: Instant, request: ReadRequest, output: Result<&[u8], String>) {
         match request {
             ReadRequest::Reload(client) => {
-                let follows = |why| format!("{why}; nothing was changed");
-                let result = output.map_err(follows).and_then(|output| self.changes_in(output));
+                let with_consequence = |why| format!("{why}; nothing was changed");
+                let result = output.map_err(with_consequence).and_then(|output| self.changes_in(output));
                 self.agent.handle_reload(now, client, result);
+                // Tell systemd that the reload is over.
                 self.notify.ready(&self.ready_text());
             }
             ReadRequest::Restart => {
@@ -102,6 +107,8 @@ impl Driver {
         Ok((self.reader.reload)(config, &self.agent))
     }
 
+    /// Queues a write of `keys` to the key file. It will fail if the file no longer holds `known`, because the operator
+    /// has edited it.
     pub fn write_keys(&mut self, now: Instant, id: QueryId, path: Box<str>, keys: KeyRing, known: KeyRing) {
         self.loading.keys.push_back(KeysToWrite { id, path, keys, known });
         self.write_next_keys(now);
@@ -118,12 +125,13 @@ impl Driver {
         }
     }
 
+    /// Reports the result of the oldest write to the agent, and starts the next.
     pub fn keys_written(&mut self, now: Instant, result: DiskResult<'_>) {
         let Some(KeysToWrite { id, keys, .. }) = self.loading.keys.pop_front() else { return };
         let result = result.and_then(|(exit, output)| stored(exit, output));
         if result.is_ok() {
-            // The file now holds these keys. The queued writes must expect them, or they would take them for an operator's
-            // edit.
+            // The file now holds these keys. Tell the queued writes, which would otherwise take the new content for an
+            // operator's edit.
             for next in &mut self.loading.keys {
                 next.known.clone_from(&keys);
             }

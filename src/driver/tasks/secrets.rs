@@ -19,7 +19,8 @@ pub struct Preparing {
     pub runs: Vec<(RunId, Box<Run>)>,
     /// The handlers whose file could not be read the last time, each with the reason.
     problems: Vec<(Box<str>, String)>,
-    /// Handlers whose last run failed: they may have given up, and a new secret is worth another try.
+    /// The handlers whose last run failed. Their files are read periodically, because a new secret may repair a handler
+    /// that picored has stopped retrying.
     failed: Vec<Box<str>>,
 }
 
@@ -68,6 +69,8 @@ impl Driver {
         self.agent.handler(handler)?.env_file.clone()
     }
 
+    /// Has a child read the handler's `env_file`, unless one is already doing so. Without such a file, the waiting runs
+    /// go on at once.
     fn read_secrets(&mut self, now: Instant, handler: &str) {
         let Some(path) = self.secrets_path(handler) else {
             self.preparing.set_problem(handler, None);
@@ -87,6 +90,8 @@ impl Driver {
         let path = self.secrets_path(handler).unwrap_or_default();
         match parse_env_file(&path, result) {
             Ok(variables) => {
+                // The waiting runs were built with the old secrets. Give the agent the new ones, and then replace them
+                // in those runs.
                 let before =
                     self.agent.handler(handler).map(|config| config.secrets.clone()).unwrap_or_default();
                 self.preparing.set_problem(handler, None);
@@ -109,6 +114,7 @@ impl Driver {
         self.start_prepared(now, handler);
     }
 
+    /// Passes the handler's waiting runs on to their next step, in which they wait for the state file to be written.
     fn start_prepared(&mut self, now: Instant, handler: &str) {
         while let Some(at) = self.preparing.runs.iter().position(|(_, run)| *run.handler == *handler) {
             let (id, run) = self.preparing.runs.remove(at);
@@ -116,7 +122,8 @@ impl Driver {
         }
     }
 
-    /// Captures the secrets of a run that starts now, because they may change before it ends.
+    /// Builds the filter that masks the secrets in the output of a run that starts now. It has a copy of them, because
+    /// they may change before the run ends.
     pub fn output_filter(&self, handler: &str) -> OutputFilter {
         OutputFilter {
             handler: handler.into(),
@@ -125,9 +132,11 @@ impl Driver {
         }
     }
 
-    /// Reads the secrets again without a run being due. That is done for a handler whose last run failed, because a new
-    /// secret may repair it. It is also done for one with `retest`, the periodic test of a handler, which must try a new
-    /// secret.
+    /// Reads the `env_file` of some handlers again although no run is due, to notice a new secret. This is called
+    /// periodically.
+    ///
+    /// It covers the handlers whose last run failed, because a new secret may repair them. It also covers those with
+    /// the setting `retest`, which makes periodic dry runs, because those should test a new secret.
     pub fn watch_secrets(&mut self, now: Instant) {
         let configs = self.agent.delivery().configs();
         let retested = configs.filter(|config| config.retest.is_some() && config.env_file.is_some());

@@ -18,6 +18,7 @@ use crate::driver::os::clock::wait_until;
 use crate::driver::{Driver, Slot, log};
 use crate::time::Instant;
 
+/// The kind of child that writes the state file.
 const WRITER: DiskJob = DiskJob::WriteState;
 
 /// The pending writes. States are numbered in the order in which the agent submits them.
@@ -31,8 +32,9 @@ pub struct Storing {
     writing: u64,
     /// The newest state that arrived during the current write. It supersedes older ones.
     next: Option<String>,
-    /// When the oldest state that `next` covers was submitted.
+    /// Since when a state has been waiting in `next`. Replacing it with a newer state does not change this time.
     since: Instant,
+    /// The handlers' runs that wait for a state to be answered, oldest first.
     runs: VecDeque<WaitingRun>,
 }
 
@@ -49,6 +51,7 @@ impl Driver {
     /// order.
     pub fn store(&mut self, now: Instant, text: String) {
         self.storing.submitted += 1;
+        // If no writer is running, start one.
         let Some(is_late) = self.disk_child(&WRITER).map(|writer| writer.is_late) else {
             return self.write(now, now, text);
         };
@@ -135,10 +138,11 @@ impl Driver {
     pub fn finish_storing(&mut self, now: Instant) {
         self.preparing.runs.clear();
         self.storing.runs.clear();
-        // Make way for the newest state.
+        // Kill a late writer, so that the newest state can be written.
         if let Some(late) = self.disk_child(&WRITER).filter(|writer| writer.is_late) {
             late.signal(Signal::Kill);
         }
+        // The event loop no longer runs, so feed, read and reap each writer here.
         while let Some(index) = self.slots.find(is_writer) {
             let mut ended = None;
             wait_until(WRITER.time_max(), &mut || {
@@ -150,7 +154,7 @@ impl Driver {
                 let text = "the latest state was not saved, so the next start loads an older one";
                 return log::warn(LogEvent::StateNotStored, &format_args!("{text}: {}", WRITER.late_text()));
             };
-            // This may start the next writer, which gets the full time.
+            // If a newer state is waiting, this starts another writer, and the loop waits for that one too.
             self.child_ended(now, child, exit);
         }
     }

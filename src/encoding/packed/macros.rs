@@ -28,7 +28,9 @@ macro_rules! packed {
     (enum $type:ty {
         $($variant:ident $(($item:ident))? $({ $($field:ident),+ })?),+ $(,)?
     } $($more:tt)*) => {
+        // The unnamed constant keeps `Variant` private to this implementation.
         const _: () = {
+            // A copy of the enum without its fields, which gives each variant its number.
             #[derive(Clone, Copy)]
             enum Variant { $($variant),+ }
 

@@ -45,6 +45,7 @@ impl Pack for bool {
     }
 
     fn unpack(unpacker: &mut Unpacker<'_>) -> Self {
+        // The argument of `number` is the greatest value that is accepted.
         unpacker.number(1) == 1
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! It has a *row* for each app on each server, and one for each site. A row consists of *spans*, which are stretches of
 //! time with one observation, and of *sums* for older hours and days. Each server adds its own observations
-//! (`recording.rs`), and merges the rows of its peers until all agree. To merge two rows keeps the more reliable or worse
-//! observation of each second.
+//! (`recording.rs`), and merges the rows of its peers until all agree. Where two copies of a row disagree about a second,
+//! merging keeps the more reliable observation, or the worse one if both are equally reliable. Times are Unix seconds.
 
 mod clock_step;
 mod loss;
@@ -24,6 +24,7 @@ use crate::limits::{HISTORY_ANSWER_MAX, HISTORY_ROWS_MAX};
 /// The start of the file. Formats 1 and 2 were files of the status page, which `etc/status/upgrade.awk` converts.
 const HEAD: &str = "picored history 3 ";
 
+/// The content of the history's file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     /// The rows, sorted by app and node.
@@ -33,13 +34,13 @@ pub struct History {
 }
 
 impl History {
-    /// Reads the first line of the file.
+    /// Creates a history without rows from the first line of the file, `picored history 3 UNTIL 0 0`.
     pub fn with_head(line: &str) -> Option<Self> {
         let (until, _unused) = line.strip_prefix(HEAD)?.split_once(' ')?;
         Some(Self { rows: Vec::new(), until: until.parse().ok()? })
     }
 
-    /// Takes a row from this server's own file as it is.
+    /// Adds a row that was read from this server's own file, without merging it.
     pub fn restore(&mut self, row: Row) {
         let place = self.row(&row.app, &row.node);
         *place = row;
@@ -47,26 +48,29 @@ impl History {
 
     /// Adds the rows of another history, which are lines of `text`.
     pub fn merge(&mut self, text: &str, now: u32) {
+        // `summed` is where a row's sums end. A row whose sums reach into the future was dated by a wrong clock.
         for other in parse_rows(text).filter(|row| row.summed <= now) {
             self.row(&other.app, &other.node).merge(other, now);
         }
         self.finish_update(now);
     }
 
-    /// The hash of each row. A server sends this to ask for the rows that differ.
+    /// The hashes of all rows, as eight hex digits each. A server sends this to a peer to ask for the rows that differ.
     pub fn hashes(&self, now: u32) -> String {
         self.rows.iter().map(|row| format!("{:08x}", row.hash(now))).collect()
     }
 
-    /// The rows whose hash is not among a peer's `hashes`, as far as they fit. The first row depends on `now`, so that
-    /// answers which are cut short do not always leave out the same rows.
+    /// The rows that a peer lacks or has differently: those whose hash is not among its `hashes`. The text ends once it
+    /// has reached [`HISTORY_ANSWER_MAX`] bytes.
     pub fn answer(&self, hashes: &str, now: u32) -> String {
         let hash_at = |at: usize| u32::from_str_radix(hashes.get(8 * at..8 * at + 8)?, 16).ok();
         let known: Vec<u32> = (0..HISTORY_ROWS_MAX).map_while(hash_at).collect();
-        let (last, first) = self.rows.split_at(now as usize % self.rows.len().max(1));
+        // Begin at a row that depends on the time, so that an answer which is too long does not always omit the same rows.
+        let start = now as usize % self.rows.len().max(1);
+        let (before_start, from_start) = self.rows.split_at(start);
 
         let mut text = String::new();
-        for row in first.iter().chain(last) {
+        for row in from_start.iter().chain(before_start) {
             if text.len() < HISTORY_ANSWER_MAX && !known.contains(&row.hash(now)) {
                 let _ = write!(text, "{row}");
             }
@@ -74,6 +78,8 @@ impl History {
         text
     }
 
+    /// Tidies up after a change: records the sites' outages in which all servers were off, turns old spans into sums,
+    /// and drops the rows that ended longest ago if there are too many.
     fn finish_update(&mut self, now: u32) {
         for rows in self.rows.chunk_by_mut(|a, b| a.app == b.app) {
             power_cut::add_site_outages(rows);

@@ -17,22 +17,23 @@ pub use names::conceal;
 /// Replaces the name of a server that the operator has removed. Such a row has no bar.
 pub const FORMER_SERVER: &str = "A former server";
 
-/// The fields that the public and the private page share.
+/// The content of `status.json` that is the same on the public status page and on the operator's private one.
 #[derive(Serialize)]
 pub struct PageData<'a> {
-    /// When the page was written. This is by the machine's clock, because the page compares it with the web server's
-    /// `Date`.
+    /// When the page was written, in Unix seconds. This is by the machine's own clock, because the page's script
+    /// compares it with the web server's `Date` header.
     written: u64,
     report: UptimeReport<'a>,
     rows: Bars<'a>,
 }
 
 impl<'a> PageData<'a> {
-    /// `now` is the time by the cluster's clock.
+    /// `now` is the Unix time by the clock that dates the history, the one that most servers agree on. `written` is the
+    /// Unix time by this machine's clock.
     pub fn new(history: &'a History, now: u32, written: u64) -> Self {
         let mut report = UptimeReport::new(history, now);
         for list in [&mut report.outages, &mut report.incidents] {
-            // The outage of a removed server is listed only if it is over and has cost visitors.
+            // The outage of a removed server is listed only if it is over and has cost visitors (`lost_ms`).
             list.retain(|outage| outage.node != FORMER_SERVER || (outage.lost_ms > 0 && !outage.ongoing));
         }
         Self { written, report, rows: Bars { history, now } }

@@ -1,9 +1,11 @@
 //! Adds this server's own observations to the history. The daemon collects them between two writes, as [`Pending`].
 //!
 //! The history has a *row* for each app on each server, and one for each site. A row consists of *spans*, which are
-//! stretches of time with one observation. To *overwrite* a span replaces what was known of that time. To *merge* one
-//! keeps the more reliable or worse observation of each second. All dates are by the cluster's clock, the one that most
-//! servers agree on.
+//! stretches of time with one observation. A new span is added in one of two ways. *Overwriting* replaces what was known
+//! of that time. *Merging* keeps, for each second, the more reliable observation, or the worse of two equally reliable ones.
+//!
+//! The history is dated by the cluster's clock, the one that most servers agree on. [`Pending`] has the daemon's own times,
+//! except for its `now`, and `cluster_time` converts them. `self.until` is the end of this server's last recorded span.
 
 use super::{History, clock_step, parse_rows, power_cut};
 use crate::history::Pending;
@@ -16,7 +18,8 @@ const YEAR_2025: u32 = 1_735_689_600;
 impl History {
     /// Adds this server's own observations. `ttl_of` returns the TTL for the app of that name.
     pub fn record(&mut self, pending: &Pending, ttl_of: &mut dyn FnMut(&str) -> u32) {
-        // The history has plausible dates, but the clock no longer has. Nothing is recorded until it is set.
+        // The clock shows a date before 2025, although the history has later ones, so the clock must be wrong. Nothing
+        // is recorded until it is set.
         let has_lost_the_date = pending.now < YEAR_2025 && self.until >= YEAR_2025;
         if has_lost_the_date {
             return;
@@ -28,8 +31,8 @@ impl History {
         self.finish_update(pending.now);
     }
 
-    /// After the clock was set back, moves back what was dated while it ran ahead. If nothing shows that it had jumped
-    /// ahead, the dates stay.
+    /// Corrects the history if the clock had jumped ahead and was then set back: the spans that were dated in between
+    /// move back by the same amount. If the history shows no such jump ahead, the dates stay.
     fn follow_clock_step(&mut self, pending: &Pending) {
         let Some(lead) = self.lead_over(pending) else { return };
 
@@ -50,9 +53,11 @@ impl History {
         self.until.checked_sub(written_at).filter(|&lead| lead > SKEW_MAX)
     }
 
-    /// Records the time for which the machine was off. That counts from the last write, which is its last sign of life.
+    /// After a reboot, records the time for which the machine was off. That time begins at the end of the history,
+    /// because the last write is the machine's last sign of life.
     fn add_reboot(&mut self, pending: &Pending) {
         let Some(reboot) = &pending.reboot else { return };
+        // The history is empty or has no real dates, so the start of that time is unknown.
         if self.until < YEAR_2025 {
             return;
         }
@@ -64,9 +69,10 @@ impl History {
 
     /// Adds this server's new spans. They normally overwrite the old ones, so that a server can correct itself.
     ///
-    /// They are merged instead in two cases. After the clock was set back, it passes through the same time again, and the
-    /// outages of the first time must not be erased. And a span with a measured share of failed requests only adds to what
-    /// is known.
+    /// They are merged instead in two cases:
+    ///
+    /// - The clock was set back, so the same times occur again. The outages of their first occurrence must stay.
+    /// - The span only reports a measured share of failed requests. It must not erase a worse state that is known.
     fn add_own_spans(&mut self, pending: &Pending, ttl_of: &mut dyn FnMut(&str) -> u32) {
         let repeats_time = self.lead_over(pending).is_some();
 
@@ -88,6 +94,7 @@ impl History {
     }
 }
 
+/// Converts a span from the daemon's clock to the cluster's, and cuts off any part in the future.
 fn in_cluster_time(span: Span, pending: &Pending) -> Option<Span> {
     let moved = Span { from: pending.cluster_time(span.from), to: pending.cluster_time(span.to), ..span };
     moved.within(0, pending.now)

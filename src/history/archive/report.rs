@@ -2,7 +2,7 @@
 //!
 //! They come from the history's *rows*: one for each app on each server, and one for each site as a whole. A row gives
 //! *sums* of its seconds up, down and in maintenance. Time is *seen* if some node has observed it, and unseen time counts
-//! neither way.
+//! as neither up nor down. Points in time are Unix seconds.
 //!
 //! There are two kinds of uptime. The site's is what visitors got: ten seconds in which half of them were sent to a dead
 //! server count as five seconds down. The average server's takes no account of DNS, and leaves out maintenance.
@@ -29,11 +29,13 @@ pub struct UptimeReport<'a> {
     pub incidents: Vec<Outage<'a>>,
 }
 
+/// The figures of one app.
 #[derive(Debug, Serialize)]
 pub struct AppFigures<'a> {
     pub name: &'a str,
     /// When its history begins.
     pub since: u32,
+    /// The figures for each of the [`PERIODS`].
     pub periods: Vec<Figures>,
 }
 
@@ -43,9 +45,11 @@ pub struct Figures {
     pub days: u32,
     /// The visitors' uptime. Only an app that a handler publishes has one.
     pub site: Option<f64>,
+    /// The uptime of the average server, without the time in maintenance.
     pub average_server: Option<f64>,
     /// The visitors' loss, as the time for which the whole site would have been down.
     pub lost_ms: u64,
+    /// The seconds of the period that no node has observed.
     pub unseen_secs: u64,
 }
 
@@ -87,6 +91,7 @@ impl Figures {
             }
         }
 
+        // Without a row for the site, the server that was observed for longest says how much time was seen.
         let seen = site_seen.unwrap_or(servers.longest_seen);
         Self {
             days,
@@ -103,6 +108,7 @@ impl Figures {
 struct ServerTime {
     up: u64,
     down: u64,
+    /// The observed seconds of the one server that has the most.
     longest_seen: u64,
 }
 
@@ -118,6 +124,7 @@ fn uptime(downtime: u64, total: u64) -> Option<f64> {
     (total > 0).then(|| total.saturating_sub(downtime) as f64 / total as f64)
 }
 
+/// Whether the row has anything from the last 90 days.
 pub(super) fn is_recent(row: &Row, now: u32) -> bool {
     row.sums_since(oldest_shown(now), now).next().is_some()
 }
@@ -126,8 +133,9 @@ fn oldest_shown(now: u32) -> u32 {
     now.saturating_sub(90 * DAY)
 }
 
-/// When an app's history begins. Summing rounds a row's start down to the hour or day. A site's own row changes seldom and
-/// so is seldom summed, which is why it is preferred.
+/// When an app's history begins. If the site has its own row, only that is used, because its start is more exact. A
+/// row's start is rounded down to the hour or day once its oldest spans become sums, and that happens later in a site's
+/// row, which changes seldom.
 fn start_of(rows: &[Row]) -> u32 {
     let rows = if rows[0].is_site() { &rows[..1] } else { rows };
     rows.iter().filter_map(|row| Some(row.sums_since(0, u32::MAX).next()?.start)).min().unwrap_or(0)

@@ -3,6 +3,9 @@
 //! Suppose that an alive message, the *claim*, announces par1 at a new address. If par1 has sent it from its old address,
 //! it is a *move*, which is accepted once the new address answers. Otherwise this node *challenges* the old address with
 //! pings, and gives the name away only if nothing answers there.
+//!
+//! A *probe* is the regular, more thorough test of a member, which also tries TCP and pings through other members. Of two
+//! alive messages about a member, the one with the higher *incarnation* number is the newer.
 
 use core::net::SocketAddr;
 use std::rc::Rc;
@@ -25,6 +28,7 @@ impl Enquiry {
     /// Whether this is a challenge of `node`, and at least one of its pings has timed out.
     fn has_unanswered_challenge(&self, node: &str) -> bool {
         let EnquiryPurpose::Challenge { pings_left, .. } = self.purpose else { return false };
+        // `pings_left` is `CHALLENGE_PINGS - 1` during the first ping, and falls with each timeout.
         *self.node == *node && pings_left < CHALLENGE_PINGS - 1
     }
 }
@@ -36,12 +40,12 @@ impl Membership {
         let (node, addr) = (member.name.clone(), member.addr);
         let Some(claim) = PendingAlive::new(alive) else { return };
 
-        let Some(running) = self.enquiries.iter_mut().find(|enquiry| enquiry.node == node) else {
+        let Some(running_enquiry) = self.enquiries.iter_mut().find(|enquiry| enquiry.node == node) else {
             let purpose = EnquiryPurpose::Challenge { pings_left: CHALLENGE_PINGS - 1, claim };
             return self.enquire(now, node, addr, purpose);
         };
         // A newer claim from the same address replaces the earlier one, because it has the newer tags.
-        if let EnquiryPurpose::Challenge { claim: earlier, .. } = &mut running.purpose
+        if let EnquiryPurpose::Challenge { claim: earlier, .. } = &mut running_enquiry.purpose
             && earlier.addr.socket() == claim.addr.socket()
             && earlier.incarnation < claim.incarnation
         {
@@ -49,8 +53,8 @@ impl Membership {
         }
     }
 
-    /// The index of an alive member that has missed a ping of a challenge. It is probed next, because it may be reachable
-    /// only through other members or by TCP.
+    /// The index of an alive member that has missed a ping of a challenge, if there is one. The caller probes that
+    /// member next, because it may still be reachable through other members or by TCP.
     pub(in crate::membership) fn challenged(&self) -> Option<usize> {
         self.members().position(|member| {
             member.state == State::Alive
@@ -68,6 +72,7 @@ impl Membership {
         pings_left: u32,
         claim: Box<PendingAlive>,
     ) {
+        // A failed probe makes the member suspect. So while it is still alive, the probe has not failed yet.
         let member = self.table.get(&node);
         if pings_left > 0 || member.is_some_and(|m| m.state == State::Alive) {
             let pings_left = pings_left.saturating_sub(1);
@@ -78,7 +83,8 @@ impl Membership {
         }
     }
 
-    /// Lets `node` keep its name, because it has answered a probe.
+    /// Lets `node` keep its name, because it has answered a probe. If a challenge was running, this also fetches the
+    /// member's own member list, in case this node has missed an alive message from it.
     pub(in crate::membership) fn end_challenge(&mut self, now: Instant, node: &str) {
         let before = self.enquiries.len();
         self.enquiries.retain(|enquiry| !enquiry.challenges(node));
@@ -102,7 +108,8 @@ impl Membership {
         }
     }
 
-    /// Keeps the old address, because the new one has not answered. The rest of the alive message still applies.
+    /// Keeps the old address, because the new one has not answered. The rest of the alive message, such as the tags, is
+    /// still applied if it is newer than what this node knows.
     pub(super) fn reject_move(&mut self, now: Instant, node: &str, claim: &PendingAlive) {
         let Some(member) = self.table.get(node) else { return };
         if member.state.is_running() && claim.incarnation > member.incarnation {

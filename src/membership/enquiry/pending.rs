@@ -1,14 +1,19 @@
-//! Keeps an alive message while a ping finds out whether to believe it. A received message only borrows from its packet.
+//! Keeps an *alive message*, the gossip that announces a member, while a ping finds out whether to believe it.
+//!
+//! A received [`Alive`] borrows its bytes from the packet, so it must be copied to be kept.
 
 use crate::membership::wire_addr::WireAddr;
 use crate::wire::Alive;
 
-/// An alive message without the member's name, which the enquiry has.
+/// A copy of an alive message. The member's name is left out, because it is stored with the ping.
 #[derive(Debug)]
 pub(super) struct PendingAlive {
     pub addr: WireAddr,
+    /// The number that the member raises with each new announcement.
     pub incarnation: u32,
+    /// The member's encoded tags.
     meta: Box<[u8]>,
+    /// The protocol versions that the member speaks.
     vsn: Box<[u8]>,
 }
 
@@ -24,6 +29,7 @@ impl PendingAlive {
         }))
     }
 
+    /// Rebuilds the alive message, for the member called `node`.
     pub fn message<'a>(&'a self, node: &'a str) -> Alive<'a> {
         let (port, incarnation) = (self.addr.port, self.incarnation);
         Alive { node, addr: self.addr.bytes(), port, incarnation, meta: &self.meta, vsn: &self.vsn }

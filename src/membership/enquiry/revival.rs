@@ -17,13 +17,15 @@ impl Membership {
     /// Pings a failed member that a peer reports as alive.
     pub(in crate::membership) fn ask_whether_back(&mut self, now: Instant, node: &str) {
         let Some(member) = self.table.get_mut(node) else { return };
+        // `ask_now` allows one request to a member every few seconds, and records it in `asked_at`.
         if ask_now(&mut member.asked_at, now) {
             let (node, addr) = (member.name.clone(), member.addr);
             self.enquire_revival(now, node, addr);
         }
     }
 
-    /// Pings the failed member that has waited longest. This runs in every probe round and heals partitions.
+    /// Pings the failed member that has not been asked for the longest time. This runs with every regular probe. It is
+    /// how the two sides of a network split find each other again.
     pub(in crate::membership) fn ping_failed_member(&mut self, now: Instant) {
         let failed = self.table.members_mut().iter_mut().filter(|m| m.state == State::Dead);
         let due = failed.filter(|m| m.asked_at.is_none_or(|at| at <= now));
@@ -34,18 +36,22 @@ impl Membership {
         self.enquire_revival(now, node, addr);
     }
 
+    /// Pings `node` at `addr`. If it answers, [`Self::revival_answered`] is called.
     pub(in crate::membership) fn enquire_revival(&mut self, now: Instant, node: Rc<str>, addr: SocketAddr) {
         self.enquire(now, node, addr, EnquiryPurpose::Revival);
     }
 
+    /// Handles the answer of a member that this node lists as failed, or has already removed from its list.
     pub(super) fn revival_answered(&mut self, now: Instant, node: &str, addr: SocketAddr) {
+        // If the member was removed, gossip about it is ignored for a while. Its answer ends that.
         self.retention.record_answer(node);
-        // It does not know that we consider it dead. An exchange of member lists makes it refute that.
+        // The member does not know that this node lists it as dead. An exchange of member lists tells it, and it then
+        // sends a refutation.
         self.sync_with(now, addr);
     }
 
-    /// Pings a member at `addr`, and applies its refutation `alive` only once it answers. This replaces a running ping that
-    /// only asks whether the member is back.
+    /// Pings a member whose refutation `alive` came from a doubtful source. The refutation is applied only once the
+    /// member answers at `addr`.
     pub(in crate::membership) fn confirm_refutation(
         &mut self,
         now: Instant,
@@ -53,6 +59,7 @@ impl Membership {
         addr: SocketAddr,
     ) {
         if let Some(claim) = PendingAlive::new(alive) {
+            // A member can have only one enquiry at a time, so drop one that only asks whether it is back.
             self.enquiries.retain(|enquiry| {
                 *enquiry.node != *alive.node || !matches!(enquiry.purpose, EnquiryPurpose::Revival)
             });

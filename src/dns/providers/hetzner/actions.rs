@@ -1,8 +1,8 @@
 //! Sends the writes of one zone to Hetzner, and waits until they are carried out.
 //!
-//! A write starts an *action*, which takes 2 to 17 seconds. All are started before the first is waited for, as Hetzner's
-//! own clients do (terraform-provider-hcloud, hcloud_zone_rrset). The API may refuse a write because another action has
-//! *locked* the zone. That write is sent again once an action has ended.
+//! Hetzner carries a write out in the background, as an *action* that takes 2 to 17 seconds. We start all writes before
+//! we wait for the first, as Hetzner's own clients do (terraform-provider-hcloud, hcloud_zone_rrset). The API may
+//! refuse a write because another action has *locked* the zone. That write is sent again once an action has ended.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -14,20 +14,20 @@ use crate::dns::api::Api;
 use crate::dns::error::{Error, ErrorClass, Result};
 use crate::dns::update::Update;
 
-/// The pause between questions about an action. Each one counts towards the rate limit.
+/// The pause between two polls, which ask whether an action has ended. Each poll counts towards the rate limit.
 const POLL_PAUSE: Duration = Duration::from_secs(3);
-/// The last question is asked this long before the run's time ends.
+/// How long before the end of the run's time the last poll is made. It is also the shortest pause before a poll.
 const LAST_POLL: Duration = Duration::from_secs(1);
 
 /// The writes of one zone.
 #[derive(Default)]
 struct ZoneWrites {
-    /// The writes that have not been started: the zone was locked, or a deletion waits for its name to get a wanted
-    /// address.
+    /// The writes that have not been started. Either the zone was locked, or the write removes an address and must wait
+    /// until the name has one of the wanted addresses.
     waiting: Vec<Write>,
     /// The writes under way, with their actions' IDs, the oldest first.
     running: VecDeque<(Write, u64)>,
-    /// The API has asked to repeat a write.
+    /// Whether the API has refused one of the waiting writes because the zone was locked.
     is_locked: bool,
 }
 
@@ -43,10 +43,10 @@ pub fn carry_out(api: &Api<'_>, update: &mut Update<'_>, writes: Vec<Write>) -> 
         }
         thread::sleep(pause);
 
-        let running = progress.running.len();
+        let running_before = progress.running.len();
         progress.poll(api, update)?;
         // An action that has ended may have released the lock, or made a waiting deletion safe.
-        if progress.running.is_empty() || progress.running.len() < running {
+        if progress.running.is_empty() || progress.running.len() < running_before {
             progress.start_writes(api, update)?;
         }
     }
@@ -72,13 +72,15 @@ impl ZoneWrites {
                     self.waiting.push(write);
                     self.is_locked = true;
                 }
+                // An error that affects only this write is kept for later. Any other ends the zone's update.
                 Err(error) => update.handle_failure(error)?,
             }
         }
         Ok(())
     }
 
-    /// Asks about the oldest actions only, up to the first that still runs.
+    /// Takes the actions that have ended out of `running`. To save requests, it asks about the oldest first, and stops
+    /// at the first that still runs.
     fn poll(&mut self, api: &Api<'_>, update: &mut Update<'_>) -> Result<()> {
         while let Some((write, id)) = self.running.front() {
             let action = api.get::<WithAction>(&format!("/actions/{id}"))?.action;

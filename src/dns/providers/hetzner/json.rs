@@ -24,6 +24,7 @@ pub struct RecordSets {
     pub meta: Option<Meta>,
 }
 
+/// The part of a list's page that says whether another page follows.
 #[derive(Deserialize)]
 pub struct Meta {
     pagination: Option<Pagination>,
@@ -51,17 +52,19 @@ pub struct ApiRecord {
     pub comment: Option<String>,
 }
 
+/// The body of a request that replaces the records of a set.
 #[derive(Serialize)]
 pub struct NewRecords {
     pub records: Vec<ApiRecord>,
 }
 
+/// The body of a request that changes the TTL of a set.
 #[derive(Serialize)]
 pub struct NewTtl {
     pub ttl: u32,
 }
 
-/// The answer to a write, and to a question about its action.
+/// The API's answer to a write, or to a request for the status of an [`Action`].
 #[derive(Deserialize)]
 pub struct WithAction {
     pub action: Action,
@@ -83,6 +86,7 @@ pub enum ActionStatus {
     Error,
 }
 
+/// The body of a refusal.
 #[derive(Deserialize)]
 struct WithError {
     error: ApiError,
@@ -98,12 +102,13 @@ pub struct ApiError {
 }
 
 impl RecordSet {
+    /// Converts the set to [`Record`]s. The result is empty for a type that does not matter here, such as TXT.
     pub fn to_records(&self, zone: &Zone) -> Vec<Record> {
-        let record = |record: &ApiRecord| {
-            let ours = Record::parse(&zone.absolute(&self.name), &self.kind, &record.value, self.ttl)?;
-            Some(Record { comment: record.comment.clone().unwrap_or_default(), ..ours })
+        let convert = |record: &ApiRecord| {
+            let parsed = Record::parse(&zone.absolute(&self.name), &self.kind, &record.value, self.ttl)?;
+            Some(Record { comment: record.comment.clone().unwrap_or_default(), ..parsed })
         };
-        self.records.iter().filter_map(record).collect()
+        self.records.iter().filter_map(convert).collect()
     }
 }
 
@@ -118,6 +123,7 @@ pub fn reasons(body: &[u8]) -> serde_json::Result<Vec<String>> {
     Ok([vec![error.message, error.code], texts_in(&error.details)].concat())
 }
 
+/// All strings in `value`, at any depth.
 fn texts_in(value: &Value) -> Vec<String> {
     match value {
         Value::String(text) => vec![text.clone()],

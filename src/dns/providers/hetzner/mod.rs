@@ -1,7 +1,7 @@
 //! The adapter for the zones of the Hetzner Cloud API (docs.hetzner.cloud/reference/cloud).
 //!
-//! The API works on *sets*, each of which is all records of one name and type. `write.rs` turns a plan into requests.
-//! Hetzner carries those out in the background, and `actions.rs` waits for that.
+//! The API works on *sets*, each of which is all records of one name and type. `write.rs` turns the planned changes
+//! into requests. Hetzner carries each one out in the background, as an *action*, and `actions.rs` waits for the actions.
 
 mod actions;
 mod json;
@@ -18,6 +18,7 @@ use crate::dns::settings::Settings;
 use crate::dns::update::{Provider, Update};
 use json::{RecordSets, Zones, has_next, reasons};
 
+/// The facts about Hetzner that the code for all providers needs.
 pub const PROFILE: Profile = Profile {
     name: "hetzner",
     title: "the Hetzner API",
@@ -32,10 +33,10 @@ pub const PROFILE: Profile = Profile {
     default_ttl: 60,
     ttl_range: 60..=TTL_MAX,
     existing_ttl: ExistingTtl::Replaced,
-    // Room for the slowest actions, within the default "timeout" of 30 s.
+    // Long enough for the slowest actions, and shorter than the handler's default "timeout" of 30 s.
     timeout_secs: 27,
     lookup: Lookup::ByList,
-    // A zone mostly waits for its actions.
+    // Many zones are updated in parallel, because each update spends most of its time waiting for actions.
     zones_at_once: 32,
     limits_writes_by_zone: false,
     has_proxy: false,
@@ -46,6 +47,7 @@ const RECORDS_MAX: usize = 50;
 
 struct Hetzner<'a>(&'a Api<'a>);
 
+/// Creates the adapter, without sending anything.
 pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
     Ok(Box::new(Hetzner(api)))
 }
@@ -82,11 +84,12 @@ impl Provider for Hetzner<'_> {
     }
 
     fn test_token(&self, update: &Update<'_>) -> Result<String> {
+        // Deleting needs the permission to write. No such set exists, so nothing is deleted.
         self.0.test_by_deleting(&format!("{}/picored-deletes-nothing/TXT", sets_path(update.zone)))
     }
 
-    /// Keeps at most [`RECORDS_MAX`] addresses of each type. The API would refuse a larger set, and dead addresses
-    /// would stay.
+    /// Keeps at most [`RECORDS_MAX`] addresses of each type, and returns an error if any were left out. The API would
+    /// refuse a larger set as a whole, so the addresses of failed servers would stay in DNS.
     fn cut_to_fit(&self, wanted: &mut WantedRecords) -> Option<Error> {
         let [ipv4, ipv6] = Family::ALL.map(|family| wanted.of_family(family));
         let count = ipv4.len().max(ipv6.len());

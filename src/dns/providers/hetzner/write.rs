@@ -1,7 +1,7 @@
 //! The requests that change a zone at Hetzner, and the order in which they are sent.
 //!
 //! A *set* is the A records or the AAAA records of one name. The API changes a set's addresses and its TTL in separate
-//! requests, so one step of the plan may become two writes.
+//! requests, so one step of the *plan*, the list of changes that the zone needs, may become two writes.
 
 use core::net::IpAddr;
 
@@ -19,14 +19,18 @@ use crate::dns::update::Update;
 pub enum Write {
     /// Changes a set's addresses. An existing set keeps its TTL.
     Records(SetStep),
+    /// Changes a set's TTL to this many seconds.
     Ttl(Set, u32),
 }
 
-/// The plan's writes. The addresses come before the TTLs, because the run may end at any time.
+/// The writes that carry out `plan`. Addresses are written before TTLs, because they matter more and the run may be cut
+/// short at any time.
 pub fn writes(plan: &WritePlan, wanted: &WantedRecords) -> Vec<Write> {
     let (mut records, mut ttls) = (Vec::new(), Vec::new());
 
     for step in plan.set_steps(&wanted.ttl) {
+        // Creating or deleting a set takes one write. Replacing it takes one for the TTL and one for the addresses,
+        // each only if that part changes.
         let SetStep::Replace { set, addresses, ttl } = step else {
             records.push(Write::Records(step));
             continue;
@@ -45,6 +49,7 @@ pub fn writes(plan: &WritePlan, wanted: &WantedRecords) -> Vec<Write> {
 }
 
 impl Write {
+    /// The set that this write changes.
     pub fn set(&self) -> &Set {
         match self {
             Self::Records(step) => step.set(),
@@ -52,6 +57,7 @@ impl Write {
         }
     }
 
+    /// Sends the request. Returns the action that Hetzner has started for it.
     pub fn send(&self, api: &Api<'_>, update: &Update<'_>) -> Result<Action> {
         let (zone, set) = (update.zone, self.set());
         let path = format!("{}/{}/{}", sets_path(zone), zone.relative(&set.name), set.family);
@@ -102,6 +108,7 @@ fn with_comments(update: &Update<'_>, set: &Set, addresses: &[IpAddr]) -> Vec<Ap
         .collect()
 }
 
+/// The comment that `address` had in `set` before this run's first write, if any.
 fn old_comment(update: &Update<'_>, set: &Set, address: IpAddr) -> Option<String> {
     let old = update.original.iter().find(|record| record.is_in(set) && record.address() == Some(address))?;
     if old.comment.is_empty() { None } else { Some(old.comment.clone()) }

@@ -11,12 +11,12 @@ use crate::dns::error::{ErrorClass, Result};
 use crate::dns::records::Record;
 use crate::dns::update::Update;
 
-/// The most results that a search is asked for. With that many, some may be missing.
+/// The most results that a search asks for. If a search returns that many, further results may be missing.
 const SEARCH_MAX: usize = 1_000;
 
 impl PowerDns<'_> {
-    /// The disabled records of `names`. Versions before 5.0 leave them out when asked for one name (PowerDNS issue
-    /// 11473). A search includes them.
+    /// The disabled records of `names`. They are found with the API's search, because PowerDNS before 5.0 leaves them
+    /// out when it is asked for the records of one name (PowerDNS issue 11473).
     pub(super) fn disabled_records(&self, update: &Update<'_>, names: &[String]) -> Result<Vec<Record>> {
         let mut disabled = Vec::new();
 
@@ -34,20 +34,23 @@ impl PowerDns<'_> {
         Ok(disabled)
     }
 
-    /// Whether the server's backend can search, which LMDB before 5.0 cannot. The zone's own name always has an SOA record.
+    /// Whether the server's backend can search. The LMDB backend of PowerDNS before 5.0 cannot. The test is a search
+    /// for the zone's own name, which must at least find the SOA record.
     fn can_search(&self, update: &Update<'_>) -> Result<bool> {
         Ok(!self.search::<IgnoredAny>(&update.zone.name)?.is_empty())
     }
 
     /// Finds the records that have this name or this content.
     fn search<T: DeserializeOwned>(&self, name: &str) -> Result<Vec<T>> {
-        // A star would match any text, and a question mark matches one character.
+        // In a search, `*` matches any text, so a wildcard name such as `*.example.com` would find too much. The star
+        // is replaced with `?` (`%3F` in a URL), which matches only one character.
         let pattern = name.replace('*', "%3F");
         self.api.get(&format!("{}/search-data?q={pattern}&object_type=record&max={SEARCH_MAX}", self.base))
     }
 
-    /// Reads the whole zone for its disabled records. A dead address in DNS is worse than a lost disabled record, so a
-    /// zone that is too large is no error.
+    /// Reads the whole zone, and returns its disabled records. If the zone is too large to read, it prints a note and
+    /// returns none. The write then deletes the disabled records of the updated names, which is better than leaving a
+    /// failed server's address in DNS.
     fn all_disabled_records(&self, update: &Update<'_>) -> Result<Vec<Record>> {
         match self.api.get::<ZoneContents>(&self.path(update.zone)) {
             Err(error) if error.kind == ErrorClass::TooLarge => {
@@ -58,7 +61,7 @@ impl PowerDns<'_> {
                 ));
                 Ok(Vec::new())
             }
-            result => Ok(result?.records(true)),
+            result => Ok(result?.records(/* disabled */ true)),
         }
     }
 }

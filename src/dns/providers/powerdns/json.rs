@@ -7,25 +7,31 @@ use serde::{Deserialize, Serialize};
 use crate::dns::records::Record;
 use crate::dns::settings::consists_of;
 
+/// A zone in the server's list of zones.
 #[derive(Deserialize)]
 pub struct ListedZone {
+    /// The zone's identifier in the API's URLs.
     pub id: String,
     pub name: String,
+    /// The zone's role on this server, such as `Master` or `Slave`.
     pub kind: String,
 }
 
+/// The records of a zone.
 #[derive(Deserialize)]
 pub struct ZoneContents {
     rrsets: Vec<RecordSet>,
 }
 
-/// The setting of a zone that says how its serial changes after a write. It is empty if the serial stays.
+/// The setting of a zone that says how the serial number in its SOA record changes after a write.
 #[derive(Serialize, Deserialize)]
 pub struct SerialRule {
+    /// The rule's name, such as `INCREASE`. It is empty if a write leaves the serial number as it is.
     #[serde(default)]
     pub soa_edit_api: String,
 }
 
+/// A *set*: all records of one name and type.
 #[derive(Deserialize)]
 struct RecordSet {
     name: String,
@@ -38,10 +44,12 @@ struct RecordSet {
 #[derive(Serialize, Deserialize)]
 pub struct ApiRecord {
     pub content: String,
+    /// Whether the record is only stored, and the server does not answer with it.
     #[serde(default)]
     pub disabled: bool,
 }
 
+/// A record that a search has found, in any zone of the server.
 #[derive(Deserialize)]
 pub struct SearchResult {
     pub name: String,
@@ -58,6 +66,7 @@ pub struct Patch {
     pub rrsets: Vec<NewSet>,
 }
 
+/// The change of one set in a [`Patch`].
 #[derive(Serialize)]
 pub struct NewSet {
     pub name: String,
@@ -80,8 +89,9 @@ struct ApiError {
 }
 
 impl ListedZone {
-    /// Says why this zone cannot be updated, if it cannot.
+    /// Says why this zone cannot be updated, or `None` if it can. `name` is the zone's name for the message.
     pub fn flaw(&self, name: &str) -> Option<String> {
+        // Letters and digits are allowed too.
         if !consists_of(&self.id, "._=-") {
             return Some(format!("the id of zone {name} has characters that are not allowed in a URL"));
         }
@@ -93,7 +103,7 @@ impl ListedZone {
 }
 
 impl ZoneContents {
-    /// Either the disabled records or the enabled ones.
+    /// The disabled records if `disabled` is set, and otherwise the enabled ones.
     pub fn records(&self, disabled: bool) -> Vec<Record> {
         let mut records = Vec::new();
         for set in &self.rrsets {
@@ -105,7 +115,8 @@ impl ZoneContents {
     }
 }
 
-/// An address as a record's content. The API refuses the form `::ffff:192.0.2.7`.
+/// Formats an address as a record's content. The API refuses an IPv4-mapped address in the usual form
+/// `::ffff:192.0.2.7`, so that is written as `::ffff:c000:207`.
 pub fn content(address: IpAddr) -> String {
     match address {
         IpAddr::V6(mapped) if mapped.to_ipv4_mapped().is_some() => {

@@ -19,13 +19,14 @@ use crate::dns::settings::{Settings, consists_of, quoted};
 use crate::dns::update::{Provider, Update};
 use json::{ListedZone, ZoneContents, reasons};
 
+/// The facts about PowerDNS that the code for all providers needs.
 pub const PROFILE: Profile = Profile {
     name: "powerdns",
     title: "the PowerDNS API",
     reasons,
     url_setting: "POWERDNS_URL",
     default_url: "http://127.0.0.1:8081",
-    // Its web server has no TLS.
+    // The web server that is built into PowerDNS has no TLS.
     needs_https: false,
     token_setting: "POWERDNS_API_KEY",
     authorization: ("X-API-Key", ""),
@@ -44,13 +45,16 @@ pub const PROFILE: Profile = Profile {
 
 struct PowerDns<'a> {
     api: &'a Api<'a>,
-    /// The path of the server.
+    /// The beginning of every request's path, such as `/api/v1/servers/localhost`.
     base: String,
-    /// With SQLite, one of two writes that overlap fails. A zone's first attempt takes the read lock, and so runs beside
-    /// those of other zones. A write that will not be tried again takes the write lock, and so runs alone.
+    /// Keeps writes from overlapping where that matters. If PowerDNS stores its zones in SQLite, one of two overlapping
+    /// writes fails. The first attempt to write a zone accepts that risk, because it can be repeated: it takes the read
+    /// lock, and runs in parallel with other zones. A write that will not be repeated takes the write lock, and runs
+    /// alone.
     writing: RwLock<()>,
 }
 
+/// Creates the adapter and checks `POWERDNS_SERVER_ID`, without sending anything.
 pub fn connect<'a>(
     api: &'a Api<'a>,
     _: &Settings,
@@ -64,6 +68,7 @@ pub fn connect<'a>(
 }
 
 impl Provider for PowerDns<'_> {
+    /// Always `None`: a zone's ID and its kind, primary or secondary, are only known from a lookup.
     fn zone_without_lookup(&self, _: &str) -> Option<Zone> {
         None
     }
@@ -85,14 +90,16 @@ impl Provider for PowerDns<'_> {
         let mut records = Vec::new();
 
         for name in names {
-            // If the server has a separate zone of this name, it answers from that one, even without an NS record in ours.
-            // Writing to ours would have no effect. A made-up NS record lets the plan report that.
+            // The server may have a separate zone called `name`. It then answers from that zone, even if `zone` has no
+            // NS record for the name, so writing the name to `zone` would have no effect. We add a made-up NS record to
+            // the result, so that the caller reports the name as belonging to another zone.
             if *name != zone.name && !name.contains('*') && self.find_zone(name)?.is_some() {
                 records.push(Record::new(name, RecordData::NameServer, None));
             }
             // Servers before 4.7 ignore rrset_name and answer with the whole zone.
             let contents: ZoneContents = self.api.get(&format!("{}?rrset_name={name}.", self.path(zone)))?;
-            records.extend(contents.records(false).into_iter().filter(|record| record.name == *name));
+            let enabled = contents.records(/* disabled */ false);
+            records.extend(enabled.into_iter().filter(|record| record.name == *name));
         }
         Ok(records)
     }

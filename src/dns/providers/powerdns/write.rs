@@ -1,4 +1,4 @@
-//! Writes a plan to a PowerDNS zone.
+//! Writes the planned changes to a PowerDNS zone.
 //!
 //! One transaction changes all names. If that is refused, each name gets its own, so that one bad name does not block the
 //! others. A write replaces whole *sets*, each of which is all records of one name and type.
@@ -18,21 +18,27 @@ impl PowerDns<'_> {
         let mut names = update.names.clone();
         names.retain(|name| steps.iter().any(|step| step.set().name == *name));
 
+        // Disabled records are stored in the zone but not served. They must be sent along, or the write would delete
+        // them.
         let disabled = self.disabled_records(update, &names)?;
         self.make_serial_increase(update)?;
 
-        // With SQLite, writes that overlap can fail. The first attempt risks that, and the second ones run alone.
+        // First, one transaction for all names. It takes only the read lock, so other zones are written at the same
+        // time. If PowerDNS uses SQLite, such an overlap can make it fail.
         let beside_others = self.writing.read();
         match self.patch(update, &steps, &disabled) {
+            // The API works, but has refused this transaction.
             Err(error) if error.affects_one_write() => {}
             result => return result,
         }
         drop(beside_others);
 
+        // Then one transaction for each name, while no other zone is written.
         let _alone = self.writing.write();
         for name in names {
-            let own: Vec<_> = steps.iter().filter(|step| step.set().name == name).cloned().collect();
-            if let Err(error) = self.patch(update, &own, &disabled) {
+            let steps_of_name: Vec<_> =
+                steps.iter().filter(|step| step.set().name == name).cloned().collect();
+            if let Err(error) = self.patch(update, &steps_of_name, &disabled) {
                 update.handle_failure(error)?;
             }
         }
@@ -49,8 +55,9 @@ impl PowerDns<'_> {
         Ok(())
     }
 
-    /// Gives the zone a rule for its serial if it has none. Without a rule, the serial stays, and secondaries miss the
-    /// change. Zones not made through the API often lack one.
+    /// Makes PowerDNS increase the serial number in the zone's SOA record with each write, unless the zone already has
+    /// a rule for that number. Without a rule, the number stays the same, and secondary servers miss the change. Zones
+    /// that were not created through the API often lack one.
     fn make_serial_increase(&self, update: &Update<'_>) -> Result<()> {
         let path = self.path(update.zone);
         if !self.api.get::<SerialRule>(&format!("{path}?rrsets=false"))?.soa_edit_api.is_empty() {
@@ -59,6 +66,7 @@ impl PowerDns<'_> {
 
         let _alone = self.writing.write();
         match self.api.send(Method::Put, &path, &SerialRule { soa_edit_api: "INCREASE".into() }) {
+            // The API has answered with an HTTP error. That is only worth a note: the records are still written.
             Err(error) if error.status.is_some() => {
                 let (zone, why) = (&update.zone.name, error.reasons_text());
                 let text = format!(
@@ -79,6 +87,7 @@ fn new_set(step: &SetStep, wanted: &WantedRecords, disabled: &[Record]) -> NewSe
     for &address in step.addresses() {
         records.push(ApiRecord { content: content(address), disabled: false });
     }
+    // A disabled record with a wanted address is left out, because that address is written as an enabled record.
     let kept = disabled.iter().filter(|record| record.is_in(set) && !wanted.has(record));
     for address in kept.filter_map(Record::address) {
         records.push(ApiRecord { content: content(address), disabled: true });

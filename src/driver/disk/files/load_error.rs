@@ -32,6 +32,7 @@ impl LoadError {
         match &self.kind {
             LoadErrorKind::Unreadable(why) => format!("{path}: {why}"),
             LoadErrorKind::Problems(problems) => {
+                // If the list was cut short, its last entry stands for several problems.
                 let count: usize = problems.iter().map(|problem| problem.count).sum();
                 let plural = if count == 1 { "problem" } else { "problems" };
                 let heading = format!("{path}: {count} {plural}{follows}");

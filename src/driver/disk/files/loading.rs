@@ -3,8 +3,8 @@
 //! A program is *unsafe* if picored runs as root and another user could change it. It is *unusable* if it cannot be run,
 //! for example because it is missing.
 //!
-//! Every read goes through [`Disk::ask`]. A child process can so record the results, and the daemon can replay them
-//! without touching the disk. They are replayed by position, so the calls of `ask` must keep their order.
+//! Every read goes through [`Disk::ask`]. That lets a child process record the results, and the daemon replay them
+//! without touching the disk. The replay returns them one after the other, so it must call `ask` in the same order.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -31,6 +31,7 @@ pub fn load(path: &Path) -> Result<Config, LoadError> {
 /// Like [`load`], but reads through `disk`.
 pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
     let (mut config, [unsafe_programs, unusable_programs]) = load_parts_from(path, disk, &read_secret)?;
+    // `unlisted` is the problem that this machine is not in `nodes`. It is reported alone.
     let problems = match config.unlisted.take() {
         Some(problem) => vec![problem],
         None => unsafe_programs,
@@ -40,7 +41,7 @@ pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
     }
     config.notes.extend(unusable_programs);
     config.notes.sort_unstable_by(|a, b| (a.line, a.column, &a.path).cmp(&(b.line, b.column, &b.path)));
-    // The daemon has no use for these two.
+    // Free the lists of programs and of servers, which the daemon does not need.
     config.programs = Vec::new();
     config.servers = Vec::new();
     Ok(config)
@@ -54,7 +55,8 @@ pub(crate) fn load_parts(path: &Path) -> Result<Parts, LoadError> {
     load_parts_from(path, &mut Disk::Direct, &read_secret)
 }
 
-/// Like [`load_parts`], but `FILE.new` stands in for a file of secrets where it exists.
+/// Like [`load_parts`], but for each file of secrets, such as `dns.env`, it reads the staged `dns.env.new` if that
+/// exists.
 pub(crate) fn load_staged(path: &Path) -> Result<Parts, LoadError> {
     load_parts_from(path, &mut Disk::Direct, &|path| {
         let staged = format!("{path}.new");
@@ -81,12 +83,14 @@ pub(crate) fn load_parts_from(
     Ok((config, programs))
 }
 
+/// Reads the configuration file, and parses it from the point of view of this machine's entry in `nodes`.
 fn read_and_parse(
     path: &Path,
     disk: &mut Disk,
     read_secret: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<Config, LoadErrorKind> {
-    // One read gives both the text and whether the file is private enough for secrets. They are recorded as two answers.
+    // One read gives both the text, and whether the file's permissions allow secrets in it. `ask` records only one text
+    // at a time, so the second result gets a call of its own.
     let mut secrets_allowed = Ok(());
     let text = disk.ask(|| {
         let (text, is_private) = read_config(path)?;
@@ -102,7 +106,8 @@ fn read_and_parse(
             .map_err(LoadErrorKind::Problems)
     };
     let mut config = parse_as(&host, disk)?;
-    // If the host name is not in `nodes` but stands for one of its entries, parse the file again as that entry.
+    // `unlisted` is set if the host name is not in `nodes`. It may still be another spelling of an entry, such as
+    // `par1.example.com` for `par1`. Then parse the file again with that entry's name.
     if config.unlisted.is_some()
         && let Some(entry) = ask_optional(disk, || confirmed_entry(&config, &host))
     {
@@ -116,8 +121,11 @@ fn ask_optional(disk: &mut Disk, question: impl FnOnce() -> Option<String>) -> O
     disk.ask(|| question().ok_or_else(String::new)).ok()
 }
 
-/// The entry of `nodes` that a host called `PAR1` or `par1.example.com` stands for. The name alone could be another
-/// machine's, so the state file or one of this machine's addresses must confirm it.
+/// Finds the entry of `nodes` whose name differs from `host_name` only in case or by a domain, such as `par1` for
+/// `PAR1` or `par1.example.com`.
+///
+/// A similar name could also belong to another machine. So the entry counts only if the state file has its name, or
+/// this machine has one of its addresses. `None` unless exactly one entry counts.
 fn confirmed_entry(config: &Config, host_name: &str) -> Option<String> {
     let state = read_bounded(Path::new(&*config.state), STATE_FILE_MAX).ok();
     let saved = state.and_then(|(text, _)| Saved::parse(&text).ok());
@@ -151,6 +159,7 @@ fn problems_with_programs(config: &Config, disk: &mut Disk, is_root: bool) -> [V
     let passwd = disk.ask(|| Ok(fs::read_to_string("/etc/passwd").unwrap_or_default())).unwrap_or_default();
     unusable_programs.extend(unknown_users(config, &passwd));
 
+    // Report a mistake that many sites or nodes share only once.
     fold(&mut unsafe_programs);
     fold(&mut unusable_programs);
     [unsafe_programs, unusable_programs]

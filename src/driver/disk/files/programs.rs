@@ -49,9 +49,12 @@ pub fn check_program_folder(folder: &Path) -> Result<(), String> {
     }
 }
 
-/// Checks a program that the configuration names, and any of picored's own programs that it needs. All paths are
-/// absolute, except for `picored-https`.
+/// Checks a program that the configuration names. For a script that starts `picored-dns`, it checks that program too.
+///
+/// `program` is an absolute path, or the bare name `picored-https`, which stands for an HTTPS check. A build with TLS
+/// makes those checks itself, and needs no such file.
 pub(super) fn inspect_configured(program: &Path, is_root: bool) -> Result<(), ProgramFlaw> {
+    // `companion` finds another of picored's programs, beside this one or in the `PATH`.
     let inspect_own = |name| inspect_program(&companion(name).map_err(ProgramFlaw::Unusable)?, is_root);
     if program == Path::new(https::PROGRAM) {
         return if HAS_TLS { Ok(()) } else { inspect_own(https::PROGRAM) };
@@ -90,9 +93,10 @@ fn check_root_only(path: &Path) -> Result<(), ProgramFlaw> {
     Ok(())
 }
 
+/// Checks that root owns this one file or directory, and that no other user can write to it.
 fn check_owner_and_mode(path: &Path, metadata: &Metadata) -> Result<(), ProgramFlaw> {
     let (mode, owner) = (metadata.mode() & 0o7777, metadata.uid());
-    // Write access for the group root is fine.
+    // If the file's group is root's, only the write bit for other users (0o002) is a danger.
     let writable = if metadata.gid() == 0 { WRITABLE & 0o002 } else { WRITABLE };
     let why = if mode & writable != 0 {
         format!("can be written by others (mode {mode:04o})")

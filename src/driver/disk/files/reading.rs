@@ -13,11 +13,13 @@ use crate::limits::CONFIG_FILE_MAX;
 /// The permission bits that let the group and other users read a file.
 const READABLE: u32 = 0o044;
 
-/// Returns the configuration's text. The inner error says why the file must not contain secrets.
+/// Reads the configuration file. Returns its text, and whether it may contain secrets. That second value is an `Err`
+/// with the reason if other users can read the file.
 pub fn read_config(path: &Path) -> Result<(String, Result<(), String>), String> {
     let (text, metadata) = read_bounded(path, CONFIG_FILE_MAX).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => {
-            // Suggest editing elsewhere, or cron would start picored with the unedited file.
+            // The advice is to edit the file elsewhere and then move it. Otherwise cron could start picored with the
+            // unedited file.
             let path = path.display();
             format!(
                 "there is no such file; run `picored install`, or create one with: (umask 077; picored init > \
@@ -41,7 +43,7 @@ pub fn read_secret(path: &str) -> Result<String, String> {
 
 /// Reads a regular UTF-8 file of at most `max` bytes, and strips any byte order mark.
 pub fn read_bounded(path: &Path, max: usize) -> io::Result<(String, Metadata)> {
-    // A named pipe would block here for ever.
+    // Without `NONBLOCK`, opening a named pipe would block for ever.
     let flags = rustix::fs::OFlags::NONBLOCK.bits().cast_signed();
     let file = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
     let metadata = file.metadata()?;

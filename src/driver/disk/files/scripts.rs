@@ -12,15 +12,16 @@ use super::reading::read_bounded;
 /// The size of the longest script that is searched for the files that it sources.
 pub(super) const SCRIPT_MAX: usize = 64 * 1024;
 
-/// Returns the `.sh` files that a script mentions, and those that these mention. Each lies beside the file that
-/// mentions it, or beside the one that this links to.
+/// Returns the `.sh` files that a script mentions, directly or through another such file. A file is looked for in the
+/// folder of the script that mentions it. If that script is a symbolic link, the folder of the link's target is
+/// searched too.
 pub(super) fn sourced_files(script: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     add_mentioned(script, &mut found);
-    let mut read = 0;
-    while let Some(next) = found.get(read).cloned() {
+    let mut searched = 0;
+    while let Some(next) = found.get(searched).cloned() {
         add_mentioned(&next, &mut found);
-        read += 1;
+        searched += 1;
     }
     found
 }

@@ -1,8 +1,11 @@
 //! Keeps two daemons from using the same state file, even on a full or read-only disk.
 //!
 //! The daemon locks `<state>.lock`, and writes its process id into it. If that file cannot be created, it locks the
-//! directory instead. That is only a fallback, because other programs may want to lock the directory too. Without a
-//! directory, only the control socket keeps a second daemon out. `owner` finds out which process has a lock.
+//! file's directory instead. That is only a fallback, because other programs may want to lock the directory too. If
+//! even the directory is missing, there is no lock, and a second daemon is only stopped by finding the control socket
+//! in use.
+//!
+//! `owner.rs` finds out which process has a lock.
 
 mod owner;
 
@@ -22,7 +25,7 @@ use owner::{is_locked_by_picored, owner};
 pub enum Lock {
     /// No other picored has the lock.
     Locked(StateLock),
-    /// Another picored has the lock. `pid` is set only if it is certain.
+    /// Another picored has the lock. `pid` is its process id, if that could be found and confirmed.
     Held { pid: Option<u32> },
 }
 
@@ -50,13 +53,15 @@ pub fn lock_state(state: &Path) -> Result<Lock, String> {
     let path = lock_path(state);
     let (file, mut warning) = match create(&path) {
         Ok(file) => (Some(file), None),
-        // Another daemon may have locked the file before the disk became read-only.
-        Err(error) => (open(&path, false).ok(), Some(disk_warning(&path, "made", &error))),
+        // The file cannot be created or written. Still open it for reading if it exists, because another daemon may
+        // have locked it before the disk became read-only.
+        Err(error) => (open(&path, /* write */ false).ok(), Some(disk_warning(&path, "made", &error))),
     };
 
     let mut files = Vec::new();
     if let Some(mut file) = file {
-        // A hard link could make root give away any file.
+        // Give the file to the directory's owner, unless it has further hard links. That user could have linked it to a
+        // file such as /etc/passwd, which root would then hand over.
         if file.metadata().is_ok_and(|found| found.nlink() == 1) {
             give_to_owner(&file, folder(&path));
         }
@@ -72,7 +77,8 @@ pub fn lock_state(state: &Path) -> Result<Lock, String> {
         files.push(file);
     }
 
-    // Without a lock file, lock the directory. With one, only test whether another daemon has had to do that.
+    // If there is no lock file, lock the directory instead. If there is one, another daemon may still have fallen back
+    // to the directory's lock. A shared lock, which is released at once, tests for that.
     if let Ok(folder) = File::open(folder(&path)) {
         let has_lock_file = !files.is_empty();
         let how = match has_lock_file {
@@ -82,7 +88,8 @@ pub fn lock_state(state: &Path) -> Result<Lock, String> {
         match try_lock(&folder, how) {
             Ok(true) if !has_lock_file => files.push(folder),
             Ok(false) if is_locked_by_picored(&folder) => return Ok(Lock::Held { pid: None }),
-            _ => {} // free, another program's, or on a file system that cannot lock folders
+            // The test has passed, another program has the lock, or the file system cannot lock directories.
+            _ => {}
         }
     }
     Ok(Lock::Locked(StateLock { _files: files, warning }))
@@ -98,14 +105,16 @@ fn disk_warning(path: &Path, what: &str, error: &io::Error) -> String {
     format!("{}: cannot be {what}: {}; changes may not be saved", path.display(), reason(error))
 }
 
-/// Touches the lock file without changing it. This blocks if the disk hangs.
+/// Tests the disk by opening the lock file and setting the permissions that it already has. This blocks if the disk
+/// hangs.
 pub fn try_file(state: &Path) {
     let _ = create(&lock_path(state)).and_then(|file| file.set_permissions(file.metadata()?.permissions()));
 }
 
-/// Returns the process that has the lock. It does not try the lock, which could make a starting daemon fail.
+/// Returns the process that has the lock. It does not take the lock to find out, because a daemon that starts at that
+/// moment would then fail.
 pub fn holder_of(state: &Path) -> Option<u32> {
-    owner(&mut open(&lock_path(state), false).ok()?)
+    owner(&mut open(&lock_path(state), /* write */ false).ok()?)
 }
 
 /// Returns the path of the lock file, `<state>.lock`.
@@ -116,7 +125,7 @@ pub fn lock_path(state: &Path) -> PathBuf {
 /// Opens the lock file for writing. Creates it and its directory if they are missing.
 fn create(path: &Path) -> io::Result<File> {
     make_folder(folder(path))?;
-    open(path, true)
+    open(path, /* write */ true)
 }
 
 /// Opens the lock file. It is not truncated, because it contains a process id. Links are not followed, because root may be

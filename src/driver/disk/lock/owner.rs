@@ -6,8 +6,9 @@ use std::fs::{self, File, Metadata};
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 
-/// Returns the process named in the file if it has the file open, and otherwise asks the kernel. On a full or read-only
-/// disk, the file may be out of date.
+/// Returns the process that has locked the lock file. That is the process id written in the file, if that process has
+/// the file open. Otherwise it comes from /proc/locks, because on a full or read-only disk the written id may be out of
+/// date.
 pub(super) fn owner(file: &mut File) -> Option<u32> {
     let metadata = file.metadata().ok()?;
     let mut text = String::new();
@@ -16,18 +17,19 @@ pub(super) fn owner(file: &mut File) -> Option<u32> {
     written.or_else(|| owner_in_proc_locks(&metadata))
 }
 
-/// Finds the process that has locked a file in /proc/locks, whose lines look like `1: FLOCK ADVISORY WRITE 1234
-/// fd:01:5678 0 EOF`. The device is ignored, because some file systems report a different one to `stat`.
+/// Finds the process that has locked a file in /proc/locks. A line there looks like `1: FLOCK ADVISORY WRITE 1234
+/// fd:01:5678 0 EOF`, with the process id 1234, the device fd:01 and the inode 5678. Only the inode is compared,
+/// because some file systems report another device to `stat`.
 fn owner_in_proc_locks(file: &Metadata) -> Option<u32> {
     // The kernel skips a line if another lock ends between two reads. A large buffer gets a whole page in one read.
     let mut locks = String::with_capacity(8192);
     File::open("/proc/locks").ok()?.read_to_string(&mut locks).ok()?;
-    let end = format!(":{}", file.ino());
+    let inode_suffix = format!(":{}", file.ino());
     locks.lines().find_map(|line| {
         let mut fields = line.split_ascii_whitespace().skip_while(|&field| field != "FLOCK").skip(3);
         let pid = fields.next()?.parse().ok()?;
-        let place = fields.next()?;
-        (place.ends_with(&end) && has_open(pid, file)).then_some(pid)
+        let device_and_inode = fields.next()?;
+        (device_and_inode.ends_with(&inode_suffix) && has_open(pid, file)).then_some(pid)
     })
 }
 
@@ -43,6 +45,7 @@ fn is_picored(pid: u32) -> bool {
     program.rsplit(|&byte| byte == b'/').next().is_some_and(|name| name.starts_with(b"picored"))
 }
 
+/// Whether the process `pid` has this file open.
 fn has_open(pid: u32, file: &Metadata) -> bool {
     let is_same_file = |open: Metadata| (open.dev(), open.ino()) == (file.dev(), file.ino());
     let Ok(entries) = fs::read_dir(format!("/proc/{pid}/fd")) else { return false };

@@ -33,7 +33,8 @@ pub struct StateFile {
     path: PathBuf,
     /// The file could not be read but may be intact, so it must not be overwritten.
     unread: bool,
-    /// The last write had a warning, which is not logged again.
+    /// Whether the last write had a warning. A warning of the next write is then not logged, so that it does not
+    /// repeat.
     had_warning: bool,
     operations: FileOperations,
 }
@@ -43,13 +44,15 @@ impl StateFile {
         Self { path, unread: false, had_warning: false, operations: REAL_OPERATIONS }
     }
 
-    /// Creates a state file whose disk hangs. It is not read, and the first write sets it aside.
+    /// Describes a state file whose disk hangs. It will not be read, and the first write keeps it as `NAME.unread`.
     pub fn hanging(path: PathBuf) -> Self {
         Self { unread: true, ..Self::new(path) }
     }
 
-    /// Creates the state file for the writer process. The writer prints an empty line as soon as it has replaced the
-    /// file. If it is killed during the slow directory sync after that, the daemon knows that the state was written.
+    /// Describes the state file for the child process that writes it. `unread` is the daemon's [`Self::is_unread`].
+    ///
+    /// The child prints an empty line as soon as it has replaced the file, before the slow sync of the directory. If it
+    /// is killed during that sync, the line tells the daemon that the state was written.
     pub fn found(path: PathBuf, unread: bool) -> Self {
         let sync_folder = |folder: &Path| {
             let _ = io::stdout().write_all(b"\n");
@@ -64,6 +67,7 @@ impl StateFile {
 
     /// Returns an error message if the path exists and is not a regular file.
     pub fn problem(&self) -> Option<String> {
+        // Do not touch the disk, which may hang.
         if self.unread {
             return None;
         }
@@ -71,6 +75,7 @@ impl StateFile {
         check_file_type(&path).err().map(|error| format!("state: {}: {}", path.display(), reason(&error)))
     }
 
+    /// Whether the existing file could not be read, so that the next write must keep it as `NAME.unread`.
     pub fn is_unread(&self) -> bool {
         self.unread
     }
@@ -80,6 +85,7 @@ impl StateFile {
 #[derive(Clone, Copy, Debug)]
 struct FileOperations {
     read: fn(&Path) -> io::Result<String>,
+    /// The pause before a failed read is tried again.
     pause: Duration,
     link: fn(&Path, &Path) -> io::Result<()>,
     copy: fn(&Path, &Path) -> io::Result<()>,

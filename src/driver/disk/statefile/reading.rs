@@ -1,7 +1,7 @@
 //! Reads the state file when the daemon starts.
 //!
 //! No failure here stops the start. If the file cannot be used, the previous state is tried, and then the daemon starts
-//! without a state. Each step down adds a warning for the log.
+//! without a state. Each of these fallbacks adds a warning for the log.
 
 use std::path::Path;
 use std::{fs, io};
@@ -33,11 +33,12 @@ enum ReadError {
 }
 
 impl StateFile {
-    /// Reads the state, falling back to `NAME.previous`. A damaged file is renamed to `NAME.damaged`. An unreadable
-    /// file stays until the first write keeps it as `NAME.unread`. If the path is a link, these files are beside its
-    /// target.
+    /// Reads the state file `NAME`, falling back to `NAME.previous`. A damaged file is renamed to `NAME.damaged`. An
+    /// unreadable file is left in place, and the first write keeps it as `NAME.unread`. If the path is a link, these
+    /// files are beside its target.
     pub fn read(&mut self, parse: Parse<'_>) -> LoadedState {
         let mut found = LoadedState::default();
+        // The disk is already known to hang.
         if self.unread {
             return found;
         }
@@ -71,6 +72,7 @@ impl StateFile {
         found
     }
 
+    /// Reads the state file itself into `found`. If it is damaged or unreadable, adds a warning instead.
     fn read_current(&mut self, path: &Path, parse: Parse<'_>, found: &mut LoadedState) {
         match self.read_one(path, parse) {
             Ok(saved) => found.saved = saved,
@@ -94,12 +96,14 @@ impl StateFile {
         }
     }
 
+    /// Reads the fallback `NAME.previous` into `found`, and adds a warning that says how the daemon starts.
     fn read_previous(&self, previous: &Path, parse: Parse<'_>, found: &mut LoadedState) {
         match self.read_one(previous, parse) {
             Ok(Some(saved)) => {
                 found.saved = Some(saved);
                 found.warnings.push(format!("the previous state is used instead, {}", previous.display()));
             }
+            // Neither file exists, as at the first start.
             Ok(None) if found.warnings.is_empty() => {}
             Ok(None) => found.warnings.push("there is no previous state; starting without one".into()),
             Err(ReadError::Damaged(why) | ReadError::Unread(why)) => {
@@ -116,7 +120,7 @@ impl StateFile {
             match (self.operations.read)(path) {
                 Ok(text) => return parse(&text).map(Some).map_err(ReadError::Damaged),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-                // The file is too long or is not UTF-8.
+                // An error without an OS code is our own: the file is too long, or is not UTF-8 text.
                 Err(error) if error.raw_os_error().is_none() => {
                     return Err(ReadError::Damaged(reason(&error)));
                 }

@@ -21,7 +21,8 @@ impl StateFile {
     pub fn write(&mut self, text: &str) -> Result<Option<String>, String> {
         let file = resolve_links(&self.path).map_err(|error| error_at(&self.path, &error))?;
         check_file_type(&file).map_err(|error| error_at(&file, &error))?;
-        // Recreate a removed directory, but not behind a link, which may point to an unmounted disk.
+        // Recreate the directory if it was removed. Do not if the path is a link, because that may point to a disk that
+        // is not mounted.
         if file == self.path {
             make_folder(folder(&file)).map_err(|error| error_at(&file, &error))?;
         }
@@ -38,7 +39,8 @@ impl StateFile {
         Ok(self.written(Some(format!("{}: written, but {}", file.display(), warnings.join("; ")))))
     }
 
-    /// Records a successful write, possibly by a child. Returns the warning unless the last write had one too.
+    /// Records a successful write, which a child may have made. Returns `warning` for the log, or `None` if the last
+    /// write had a warning too.
     pub fn written(&mut self, warning: Option<String>) -> Option<String> {
         self.unread = false;
         let had_warning = core::mem::replace(&mut self.had_warning, warning.is_some());
@@ -61,6 +63,8 @@ impl StateFile {
         if let Err(error) = self.keep_format1(path, text) {
             warnings.push(format!("the state in format 1 could not be kept: {}", reason(&error)));
         }
+        // Give the old file a second name. If it could not be read at start-up, it may hold a state that exists nowhere
+        // else, so failing to keep it fails the write.
         if self.unread {
             self.keep_unread(path)?;
         } else if let Err(error) = self.keep_as(path, &beside(path, "previous")) {
@@ -75,7 +79,8 @@ impl StateFile {
         Ok(warnings)
     }
 
-    /// Keeps the last file in format 1 as `NAME.format1`. An operator needs it to go back to version 0.1.
+    /// If this write replaces a file in format 1 with a newer format, keeps the old file as `NAME.format1`. An operator
+    /// needs it to go back to version 0.1.
     fn keep_format1(&self, path: &Path, new_text: &str) -> io::Result<()> {
         let is_format1 = |text: &str| Saved::format_of(text).is_ok_and(|format| format == 1);
         if (self.operations.read)(path).is_ok_and(|old| is_format1(&old)) && !is_format1(new_text) {

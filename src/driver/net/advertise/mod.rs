@@ -16,8 +16,9 @@ pub use own_addresses::{interface_addresses, internet_address, is_own, public_su
 
 /// Returns the address to advertise, which is usually [`default_advertise`].
 ///
-/// If that is private, and `join` lists several addresses that are all public, the one that belongs to this machine
-/// wins. A single entry does not count, because it is often a floating address.
+/// There is one exception. The default route's address may be private, while `join` lists several addresses that are
+/// all public. If exactly one of those belongs to this machine, it is advertised instead. A `join` with a single
+/// address is not used in this way, because that is often a floating address, which moves between servers.
 pub fn find_advertise(local: SocketAddr, join: &[Target]) -> Option<SocketAddr> {
     let found = default_advertise(local)?;
     let joined: Vec<SocketAddr> = join.iter().filter_map(Target::addr).collect();
@@ -40,15 +41,16 @@ pub fn default_advertise(local: SocketAddr) -> Option<SocketAddr> {
     if !local.ip().is_unspecified() {
         return Some(local);
     }
-    let v4 = source_address(internet_address(false));
-    // A socket on [::] receives both families. Prefer IPv4, because more peers can reach it.
+    let v4 = source_address(internet_address(/* is_ipv6 */ false));
+    // A socket on [::] receives both families. Prefer IPv4, because more peers can reach it. A self-assigned address,
+    // such as 169.254.0.1, is of no use to peers.
     let has_usable_v4 = v4.is_some_and(|ip| !is_self_assigned(ip));
     let ip = if has_usable_v4 || local.is_ipv4() { v4 } else { default_ipv6().or(v4) };
     Some(SocketAddr::new(ip?, local.port()))
 }
 
-/// Returns the address that should replace `old`. That happens when the machine has lost `old`, or when `old` is
-/// private and a public address from `join` has appeared.
+/// Returns the address to advertise in place of `old`, or `None` if `old` should stay. It is replaced if the machine no
+/// longer has it, or if it is private and the machine has gained a public address that `join` lists.
 pub fn new_address(old: IpAddr, local: SocketAddr, join: &[Target]) -> Option<IpAddr> {
     let new = find_advertise(local, join)?.ip();
     if !may_replace(old, new) {
@@ -58,13 +60,14 @@ pub fn new_address(old: IpAddr, local: SocketAddr, join: &[Target]) -> Option<Ip
     if has_become_public || !is_own(old) { Some(new) } else { None }
 }
 
-/// Whether the node may switch from `old` to `new`. While the public interface is briefly down, it must not switch to a
-/// private address or the other family.
+/// Whether the node may switch from `old` to `new`. It never switches from a public address to a private one, or
+/// between IPv4 and IPv6. Such a `new` is what it would find while the public interface is briefly down.
 fn may_replace(old: IpAddr, new: IpAddr) -> bool {
     new != old && new.is_ipv4() == old.is_ipv4() && (is_private(old) || !is_private(new))
 }
 
-/// Returns a warning if the detected address is private although the machine or `join` has public ones.
+/// Returns a warning if the detected address `found` is private, although the machine or `join` has public ones. The
+/// text continues a sentence that begins with the setting's name, `advertise`.
 pub fn private_address_warning(found: IpAddr, local: SocketAddr, join: &[IpAddr]) -> Option<String> {
     if !is_private(found) {
         return None;
@@ -73,6 +76,7 @@ pub fn private_address_warning(found: IpAddr, local: SocketAddr, join: &[IpAddr]
     let known = routes::addresses();
     let public = known.iter().filter(|own| is_stable_and_public(own) && receives_family(local, own.ip));
     let settings: Vec<String> = public.take(4).map(|own| format!("\"advertise\": \"{}\"", own.ip)).collect();
+    // What the operator should do.
     let what = if !settings.is_empty() {
         format!("set {}", settings.join(" or "))
     } else if join.iter().all(|ip| is_private(*ip)) {

@@ -12,12 +12,13 @@ use crate::driver::net::routes::{self, OwnAddress};
 pub(super) fn source_address(to: IpAddr) -> Option<IpAddr> {
     let any: IpAddr = if to.is_ipv6() { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
     let socket = std::net::UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((to, 9)).ok()?;
+    socket.connect((to, 9)).ok()?; // any port will do; 9 is "discard"
     let ip = socket.local_addr().ok()?.ip();
     (!ip.is_loopback() && !ip.is_unspecified()).then_some(ip)
 }
 
-/// Returns a documentation address, which only the default route leads to.
+/// Returns an address that stands for the internet in questions about routes. It is from a range reserved for
+/// documentation, so no route but the default route leads to it.
 pub fn internet_address(is_ipv6: bool) -> IpAddr {
     match is_ipv6 {
         true => Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into(),
@@ -38,12 +39,13 @@ pub fn interface_addresses() -> Vec<IpAddr> {
 
 /// Returns the source address of the IPv6 default route, or a stable address of the same network.
 pub(super) fn default_ipv6() -> Option<IpAddr> {
-    let found = source_address(internet_address(true))?;
+    let found = source_address(internet_address(/* is_ipv6 */ true))?;
     Some(prefer_stable(found, &routes::addresses()))
 }
 
 /// Replaces a temporary address (IPv6 privacy extensions) with a stable one of the same network, if there is one.
 fn prefer_stable(found: IpAddr, known: &[OwnAddress]) -> IpAddr {
+    // The network of an IPv6 address is its first 64 bits. IPv4 has no temporary addresses.
     let network = |ip: IpAddr| match ip {
         IpAddr::V4(ip) => ip.to_ipv6_mapped().to_bits(),
         IpAddr::V6(ip) => ip.to_bits() >> 64,
@@ -55,7 +57,8 @@ fn prefer_stable(found: IpAddr, known: &[OwnAddress]) -> IpAddr {
     known.iter().find(is_better).map_or(found, |own| own.ip)
 }
 
-/// Returns the machine's current public address of the same family, if it no longer has the public address `old`.
+/// If the machine no longer has the public address `old`, returns its current public address of the same family, if
+/// any.
 pub fn public_successor(old: IpAddr) -> Option<IpAddr> {
     let known = routes::addresses();
     let new = prefer_stable(source_address(internet_address(old.is_ipv6()))?, &known);
@@ -68,10 +71,12 @@ pub(super) fn is_self_assigned(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V4(ip) if ip.is_link_local() || ip.octets()[..3] == [192, 0, 0])
 }
 
-/// Points a check of `{addr}` at `localhost` if this machine does not have that address.
+/// Redirects an HTTP check to `localhost` if it is aimed at this server's published address (`{addr}` in the
+/// configuration), and the machine does not have that address. Behind NAT, the published address may not lead back to
+/// this machine, and no web server can be bound to it.
 ///
-/// Behind NAT, the published address may not lead back to this machine, and no web server can be bound to it. The test
-/// binds the address, which unlike [`is_own`] also finds a second address in the same subnet.
+/// Whether the machine has the address is tested by binding a socket to it. [`is_own`] would miss a second address in
+/// the same subnet.
 pub fn without_nat(mut target: attempt::Target) -> attempt::Target {
     if let attempt::Target::Http(http) = &mut target
         && http.is_published

@@ -82,7 +82,8 @@ impl Attempt {
         })
     }
 
-    /// Returns true once the connection is made. If the fallback fails too, the first refusal is the error.
+    /// Returns true once the connection is made. If the first address refuses it, this starts to connect to the
+    /// fallback address. If that fails too, the error is the first address's "connection refused".
     fn finish_connect(&mut self, registry: &Registry, token: Token) -> io::Result<bool> {
         match (net::finish_connect(&self.socket), &self.fallback) {
             (Err(error), &Fallback::Untried(addr)) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -114,6 +115,7 @@ impl Attempt {
         self.try_advance(registry, token, scratch).unwrap_or_else(|error| Some(failure(&error)))
     }
 
+    /// Does the next steps as far as the socket allows: connects, writes the request, and reads the response.
     fn try_advance(&mut self, registry: &Registry, token: Token, scratch: &mut [u8]) -> Progress {
         if !self.connected && !self.finish_connect(registry, token)? {
             return Ok(None);
@@ -130,19 +132,21 @@ impl Attempt {
         // Read even if the write failed, because a server may answer and close without reading the whole request.
         let outcome = match read_response(&mut self.socket, exchange, registry, token, scratch) {
             Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {
+                // A reset counts as an ordinary close before any answer, or once the outcome is known.
                 Some(exchange.handle_reset().ok_or(error)?)
             }
             read => read?,
         };
         match (outcome, written) {
             (Some(outcome), _) => Ok(Some(outcome)),
+            // A failed write matters only if the response has not already decided the outcome.
             (None, Err(error)) if exchange.verdict().is_none() => Err(error),
             (None, _) => Ok(None),
         }
     }
 }
 
-/// Reads what has arrived of the response, up to one round's budget.
+/// Reads what has arrived of the response, but stops after [`READ_PER_ROUND`] bytes.
 fn read_response(
     socket: &mut File,
     exchange: &mut Exchange,

@@ -27,10 +27,11 @@ use errors::connect_failure;
 impl Driver {
     /// Starts an attempt, in a child if it needs one. If that fails, the agent gets the outcome at once.
     pub fn start_attempt(&mut self, now: Instant, id: AttemptId, target: Target, timeout: Duration) {
+        // Behind NAT, this machine lacks the address that it publishes, so a check of that address goes to localhost.
         let target = net::advertise::without_nat(target);
         if let Some(job) = ChildCommand::check(&target, timeout, &self.trusted) {
             let purpose = Purpose::Check { id, target: target.clone() };
-            if let Err(error) = self.start_child(job, purpose, None) {
+            if let Err(error) = self.start_child(job, purpose, /* deadline */ None) {
                 self.agent.handle_attempt(now, id, check_outcome(&target, &not_started(&error), &[]));
             }
         } else if let Err(error) = self.open_attempt(id, &target, now + timeout) {
@@ -57,6 +58,7 @@ impl Driver {
         if let Some(outcome) = outcome {
             self.end_attempt(now, index, outcome);
         } else if attempt.early_outcome().is_some() && attempt.rest_until.is_none() {
+            // The outcome has just become known. Allow a short time for reading the rest of the response.
             attempt.rest_until = Some(now + rest_limit(attempt.timeout_at.since(now)));
         }
     }
@@ -70,6 +72,7 @@ impl Driver {
         }
     }
 
+    /// Closes an attempt's connection, and then follows a redirect or gives the outcome to the agent.
     fn end_attempt(&mut self, now: Instant, index: usize, mut outcome: Outcome) {
         // Drop the connection first, because the agent may start another at once.
         let Some(Slot::Attempt(Attempt { id, request, exchange, timeout_at, .. })) = self.slots.close(index)
@@ -77,12 +80,15 @@ impl Driver {
             return;
         };
 
-        // A redirect from a name to its `www`, or back, continues the same attempt with the time that is left.
+        // For an HTTP check, a redirect from example.com to www.example.com, or the other way round, continues the same
+        // attempt with the time that is left.
         if let (Some(request), Some(exchange)) = (request, exchange) {
             if let Some(next) = redirect::follow(&request, &outcome, exchange.location()) {
                 self.start_attempt(now, id, Target::Http(next.into()), timeout_at.since(now));
                 return self.perform_actions(now);
             }
+            // If the outcome was reached through a redirect, say so in it. The next check then goes straight to that
+            // name.
             outcome = redirect::noted(&request, outcome);
         }
         self.agent.handle_attempt(now, id, outcome);

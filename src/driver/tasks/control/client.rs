@@ -84,7 +84,8 @@ impl Client {
         self.flush()
     }
 
-    /// Writes without blocking. An error means that the connection should be closed.
+    /// Writes queued replies without blocking. An error means that the connection should be closed. It also returns one
+    /// after the last reply has been sent.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         let is_all_sent = self.unsent.write_to(&mut self.socket)?;
         if is_all_sent && self.phase == Phase::Closing {
@@ -93,7 +94,9 @@ impl Client {
         Ok(())
     }
 
-    /// Stops reading, after [`Self::next_line`] has failed with `error`.
+    /// Stops reading, after [`Self::next_line`] has failed with `error`. A client that has made a request and then
+    /// closed only its sending side still gets its replies. Any other connection is closed once the queued replies are
+    /// sent.
     pub(super) fn stop_reading(&mut self, error: io::ErrorKind) {
         let is_half_closed = error == io::ErrorKind::UnexpectedEof && !self.hung_up;
         self.phase =

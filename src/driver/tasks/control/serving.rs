@@ -24,13 +24,14 @@ const REQUESTS_PER_ROUND: usize = 16;
 impl Driver {
     /// Accepts the connections that are waiting.
     pub fn accept_clients(&mut self, now: Instant) {
-        // More clients in one round of the loop would only evict each other.
+        // Accept at most a full table in one round of the loop. Each further client would only push out an earlier one.
         for _ in 0..CLIENTS_MAX {
             match self.control.listener.accept() {
                 Ok((socket, _)) => self.accept_client(now, socket),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => {
-                    // Any other error means a lack of descriptors; retry in a later round of the loop.
+                    // `WouldBlock` means that no connection is waiting. Any other error is a lack of descriptors, so
+                    // leave the flag set that makes the next round try again.
                     self.backlog.clients = error.kind() != io::ErrorKind::WouldBlock;
                     return;
                 }
@@ -98,7 +99,8 @@ impl Driver {
         }
     }
 
-    /// Gives the agent a request, after the facts about this process that `status` shows.
+    /// Gives the agent a request. It first updates the facts about this process that `status` shows: the memory, the
+    /// descriptors and any error of the log.
     fn pass_request(&mut self, now: Instant, id: ClientId, uid: Option<u32>, line: &[u8]) {
         let (rss_kib, descriptors) = usage::read();
         self.agent.handle_usage(rss_kib, descriptors);
@@ -113,6 +115,8 @@ impl Driver {
         if !client.is_closing() {
             return; // It has only closed its sending side, and gets later replies too.
         }
+        // The agent is told either way that the client is gone. `Ok` means that replies are still queued, so the
+        // connection stays open until they are sent.
         match client.flush() {
             Ok(()) => self.agent.handle_client_gone(client.id),
             Err(_) => self.drop_client(index),

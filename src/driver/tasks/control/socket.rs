@@ -20,7 +20,7 @@ use crate::driver::os::clock;
 pub const SOCKET: &str = "socket";
 /// How long the daemon waits for the child that removes the socket's file.
 const REMOVE_MAX: Duration = Duration::from_secs(1);
-/// NFS, SMB (two), FUSE, Ceph and 9P, as statfs(2) numbers them.
+/// The `f_type` that statfs(2) reports for network file systems: NFS, CIFS, SMB2, FUSE, Ceph and 9P.
 const REMOTE_FILE_SYSTEMS: [u32; 6] =
     [0x6969, 0xFF53_4D42, 0xFE53_4D42, 0x6573_5546, 0x00C3_6400, 0x0102_1997];
 
@@ -48,7 +48,8 @@ impl ControlSocket {
         Ok(Self { listener: listener?, path: path.to_owned(), file: file_id(path), is_remote })
     }
 
-    /// Whether the file was removed or replaced. On a network file system, this does not look.
+    /// Whether the file was removed or replaced. On a network file system this is always false, because looking could
+    /// hang.
     pub(super) fn is_missing(&self) -> bool {
         !self.is_remote && !self.is_there()
     }
@@ -58,7 +59,8 @@ impl ControlSocket {
         self.file.is_some() && file_id(&self.path) == self.file
     }
 
-    /// Removes the file before the daemon exits. A child does that, because the disk may hang.
+    /// Removes the file before the daemon exits. A child does that, because the disk may hang. `trampoline` is the path
+    /// of this program.
     pub fn remove(&mut self, trampoline: &Path) {
         let Some(FileId { device, inode }) = self.file else { return };
         let numbers = [device, inode].map(|number| number.to_string());
@@ -101,9 +103,9 @@ fn file_id(path: &Path) -> Option<FileId> {
     Some(FileId { device: metadata.dev(), inode: metadata.ino() })
 }
 
-/// Connects to a daemon without waiting; reading and writing then block.
+/// Connects to a daemon's control socket. Connecting never blocks, but reads and writes on the returned stream do.
 ///
-/// Errors: `WouldBlock` if the socket's backlog is full, which means that the daemon hangs.
+/// It fails with `WouldBlock` if the socket's backlog is full, which means that the daemon hangs.
 pub fn connect(path: &Path) -> io::Result<BlockingStream> {
     let socket = BlockingStream::from(UnixStream::connect(path)?);
     socket.set_nonblocking(false)?;
@@ -121,14 +123,14 @@ fn remove_stale(path: &Path) -> io::Result<()> {
     match connect(path).map_err(|error| error.kind()) {
         Err(io::ErrorKind::ConnectionRefused) => std::fs::remove_file(path),
         Err(io::ErrorKind::NotFound) => Ok(()), // gone meanwhile
-        // A daemon that was started as root by mistake may have left this socket.
+        // A daemon that was started as root by mistake may have left a socket to which this user cannot connect.
         Err(io::ErrorKind::PermissionDenied) if !is_listened_at(path) => std::fs::remove_file(path),
         Ok(_) | Err(io::ErrorKind::WouldBlock) => Err(io::ErrorKind::AddrInUse.into()),
         Err(other) => Err(other.into()),
     }
 }
 
-/// Looks the socket up in the kernel's list. Without that list, assumes that it is in use.
+/// Whether the kernel's list of Unix sockets has one at `path`. If that list cannot be read, it assumes so.
 fn is_listened_at(path: &Path) -> bool {
     let Ok(sockets) = std::fs::read("/proc/net/unix") else { return true };
     let end = format!(" {}", path.display());

@@ -1,7 +1,8 @@
 //! Connects the agent to its *streams*, the TCP connections over which members exchange their state.
 //!
 //! The agent decides what is sent and when to close, and knows a stream by its id. The event loop knows it by its `index`
-//! in the driver's table `slots`. A [`Stream`] stays in that table for a while after the agent has closed it.
+//! in the driver's table `slots`. After the agent has closed a [`Stream`], it stays in that table for a while: it *flushes*
+//! its unsent bytes, and then *lingers* so that the peer can read them. It is *active* only until the agent closes it.
 
 mod stream;
 #[cfg(test)]
@@ -35,6 +36,7 @@ impl Driver {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
+                    // Unless the queue is empty, leave the flag set that makes the next round try again.
                     self.backlog.streams = error.kind() != io::ErrorKind::WouldBlock;
                     return;
                 }
@@ -70,6 +72,7 @@ impl Driver {
         }
     }
 
+    /// Begins to connect to `to`. A failure is reported to the agent as a closed stream.
     pub fn open_stream(&mut self, now: Instant, id: StreamId, to: SocketAddr) {
         if self.stream_count() >= STREAMS_MAX {
             return self.agent.handle_stream(now, id, StreamEvent::Closed("too many connections"));
@@ -118,6 +121,7 @@ impl Driver {
             }
         }
         let Some(Slot::Stream(stream)) = self.slots.get_mut(index) else { return };
+        // `advance` writes what it can. It returns true if a closing stream is finished and can be dropped.
         match stream.advance(now) {
             Ok(false) => self.read_stream(now, index),
             Ok(true) => drop(self.slots.close(index)),
@@ -125,6 +129,8 @@ impl Driver {
         }
     }
 
+    /// Reads at most [`READ_PER_ROUND`] bytes and gives them to the agent. They are discarded if the agent has closed
+    /// the stream.
     fn read_stream(&mut self, now: Instant, index: usize) {
         let mut budget = READ_PER_ROUND;
         while budget > 0 {
@@ -159,6 +165,7 @@ impl Driver {
             StreamState::Lingering { .. } => drop(self.slots.close(index)),
             StreamState::Flushing { .. } => {}
             _ => {
+                // The empty reason tells the agent that this is only the end of the input, and it can still write.
                 self.agent.handle_stream(now, stream.id, StreamEvent::Closed(""));
                 self.perform_actions(now);
             }

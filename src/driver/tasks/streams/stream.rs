@@ -14,7 +14,8 @@ use crate::limits::STREAM_MAX;
 use crate::membership::StreamId;
 use crate::time::Instant;
 
-/// Bytes waiting to be written to one stream: the largest message twice, once as it is and once encrypted.
+/// The most bytes that may wait to be written to one stream. It is twice the largest message, which leaves room for
+/// what encryption adds.
 pub(super) const UNSENT_MAX: usize = 2 * STREAM_MAX;
 /// How long the peer has to accept the remaining bytes after the agent has closed a stream.
 pub(super) const FLUSH_MAX: Duration = Duration::from_secs(10);
@@ -38,7 +39,7 @@ pub(super) enum StreamState {
     Connecting,
     /// The agent gets the bytes that arrive.
     Open,
-    /// The agent has closed the stream and gets no more events for it.
+    /// The agent has closed the stream and gets no more events for it. The unsent bytes are still being written.
     Flushing { until: Instant },
     /// Everything is sent and the sending side is shut down. Incoming bytes are discarded.
     Lingering { until: Instant },
@@ -81,6 +82,7 @@ impl Stream {
         was_connecting || self.advance(now).unwrap_or(true)
     }
 
+    /// Queues `bytes`, and writes as much as possible without blocking. Fails if too much is waiting.
     pub(super) fn send(&mut self, now: Instant, bytes: &[u8]) -> io::Result<()> {
         self.unsent.push(&[bytes], UNSENT_MAX)?;
         self.advance(now).map(drop)

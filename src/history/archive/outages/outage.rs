@@ -7,8 +7,8 @@ use serde::Serialize;
 
 use crate::history::span::State;
 
-/// The most seconds between the checks of two apps of one server, with the default interval. Two short outages that begin
-/// within this time have one cause, even if they do not overlap.
+/// Two outages that do not overlap still count as having one cause if they begin within this many seconds. With the
+/// default interval, the checks of two apps on one server are at most this far apart.
 const CHECKS_APART: u32 = 10;
 /// The seconds within which overlapping outages must begin to count as having one cause.
 pub(super) const SAME_CAUSE_WITHIN: u32 = 60;
@@ -22,19 +22,23 @@ pub struct Outage<'a> {
     pub node: &'a str,
     pub apps: Vec<&'a str>,
     pub state: State,
+    /// When the outage began, in Unix seconds.
     pub began: u32,
     pub secs: u32,
+    /// Whether the outage has not ended yet.
     pub ongoing: bool,
-    /// The visitors' loss in the app that lost most.
+    /// What the outage has cost the visitors, as the time for which the whole site would have been down. With several
+    /// apps, it is the figure of the app that lost most.
     pub lost_ms: u32,
 }
 
 impl Outage<'_> {
-    /// Whether this outage of a server belongs to the outage of its `site`. It does not if the server failed much
-    /// earlier, or for much longer.
+    /// Whether this outage of a server belongs to `site`, an outage of its whole site. The two must overlap, and the
+    /// server's must not begin much earlier or end much later.
     pub(super) fn is_part_of(&self, site: &Self) -> bool {
         let is_overload = site.state == State::Overloaded;
-        // Overload makes a server fail some requests. One that fails all of them for over a minute has another problem.
+        // Overload makes a server fail only some requests. `fails` means that it failed all of them. If that lasted
+        // over a minute, the server had another problem.
         let has_own_cause = is_overload && self.state.fails() && self.secs > SAME_CAUSE_WITHIN;
         if has_own_cause || !self.overlaps(site) {
             return false;
@@ -47,10 +51,11 @@ impl Outage<'_> {
         !began_much_earlier && !ended_much_later && !goes_on_alone
     }
 
-    /// Whether `other` is the same outage, seen in another app.
+    /// Whether `other`, an outage of a single app, is the same outage as this one, seen in a further app.
     pub(super) fn coincides_with(&self, other: &Self) -> bool {
         let margin = if self.overlaps(other) { SAME_CAUSE_WITHIN } else { CHECKS_APART };
         let began_together = self.began.abs_diff(other.began) <= margin;
+        // A total failure is not combined with a partial one, nor a time on the standby with a failure.
         let is_same_kind =
             self.state.fails() == other.state.fails() && self.state.is_standby() == other.state.is_standby();
 

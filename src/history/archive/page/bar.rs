@@ -2,9 +2,10 @@
 //!
 //! Recent time comes as *spans*, which are stretches with one state, and older time as *sums* for an hour or a day. A
 //! server's *loss* is what its failures have cost the visitors, as the time for which the whole site would have been
-//! down. A site's bar shows that too.
+//! down. A site's bar shows its servers' losses as downtime of the site.
 //!
-//! Operators keep edited pages of version 0.4. So a bar's `state` and `spans` have only the states that those can draw.
+//! Some operators still use a status page from version 0.4, because they have edited it. That page knows fewer states, so
+//! a bar's `state` and `spans` use only those.
 
 use serde::Serialize;
 
@@ -17,25 +18,32 @@ use crate::history::span::{Authority, Observation, Span, State};
 #[derive(Serialize)]
 pub(super) struct Bar<'a> {
     app: &'a str,
+    /// The server's name. Empty for a site.
     node: &'a str,
     /// The current state, as one that the page of version 0.4 can draw.
     state: &'static str,
     /// The current state, which here may also be "overloaded", "flaky", "read-only" or "on its standby".
     condition: &'static str,
+    /// A server's uptime from 0 to 1 in the last 1, 30 and 90 days. `None` if nothing was observed in that time, and
+    /// always for a site, whose uptime is in the page's report.
     uptime: [Option<f64>; PERIODS.len()],
+    /// The sums for whole days.
     days: Vec<BarSum>,
+    /// The sums for hours, which cover the last 25 hours.
     hours: Vec<BarSum>,
+    /// The recent time that is in no sum yet.
     spans: Vec<BarSpan>,
-    /// The starts of those `days` and `hours` of a site whose downtime hit only some of the visitors.
+    /// For a site: the days and hours in which only some of the visitors were hit. Each is given by its start in Unix
+    /// seconds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     partial: Vec<u32>,
 }
 
-/// The number of the day or hour since 1970, and its seconds up, down and in maintenance.
+/// A sum: the number of the day or hour since 1970, and then its seconds up, down and in maintenance.
 #[derive(Serialize)]
 struct BarSum(u32, u32, u32, u32);
 
-/// The start, the length in seconds, and the state.
+/// A span: its start in Unix seconds, its length in seconds, and its state.
 #[derive(Serialize)]
 struct BarSpan(u32, u32, State);
 
@@ -51,6 +59,7 @@ impl<'a> Bar<'a> {
             node: &row.node,
             state: current.map(drawn_state).map_or("unknown", State::as_str),
             condition: current.map_or("unknown", State::as_str),
+            // Only this row is passed, so the "average server" is this one server.
             uptime: PERIODS.map(|days| Figures::new(core::slice::from_ref(row), days, now).average_server),
             days: Vec::with_capacity(row.sums.len()),
             hours: Vec::new(),
@@ -67,6 +76,7 @@ impl<'a> Bar<'a> {
         bar
     }
 
+    /// Adds a sum to `days` or to `hours`, depending on the length of its period.
     fn add_sum(&mut self, sum: Sum, now: u32) {
         let (_, end) = period(sum.start, now);
         if end - sum.start > HOUR {
@@ -76,22 +86,24 @@ impl<'a> Bar<'a> {
         }
     }
 
-    /// Shows the servers' loss in the hour or day from `start` as downtime of the site. While the whole site was down, its
-    /// own row already shows that time, in a sum or in spans. So only the rest is added.
+    /// Adds the servers' loss in the hour or day that begins at `start` to the site's bar, as downtime.
+    ///
+    /// Any time in which the whole site was down is already on the bar, from the site's own sums and spans. That time
+    /// is subtracted from the loss, so that it is not shown twice.
     fn add_loss(&mut self, site: &Row, start: u32, lost_ms: u32, now: u32) {
         let (_, end) = period(start, now);
-        let in_sum = site.sums.iter().find(|sum| sum.start == start).map_or(0, |sum| sum.down);
+        let down_in_sum = site.sums.iter().find(|sum| sum.start == start).map_or(0, |sum| sum.down);
         let faults =
             site.spans_between(start, end).filter(|span| drawn_state(span.observation.state).fails());
-        let in_spans: u32 = faults.map(Span::secs).sum();
+        let down_in_spans: u32 = faults.map(Span::secs).sum();
 
-        let down = lost_ms.div_ceil(1000).saturating_sub(in_sum).saturating_sub(in_spans);
+        let down = lost_ms.div_ceil(1000).saturating_sub(down_in_sum).saturating_sub(down_in_spans);
         if down == 0 {
             return;
         }
 
         self.add_sum(Sum { start, down, ..Sum::default() }, now);
-        if in_sum == 0 {
+        if down_in_sum == 0 {
             self.partial.push(start);
         }
     }
@@ -110,6 +122,7 @@ fn current_state(row: &Row, servers: &[Row], now: u32) -> Option<State> {
     })
 }
 
+/// Whether all requests fail in this state, or the server is flaky and fails some.
 fn is_fault(state: State) -> bool {
     state.fails() || state == State::Flaky
 }
@@ -124,7 +137,8 @@ fn drawn_state(state: State) -> State {
     }
 }
 
-/// The spans that the bar shows. Unlike the current state, they include failed checks that have led to no verdict.
+/// The spans that the bar shows. Two kinds of time are drawn as partly down: that in which the row was up but single
+/// checks failed, and for a site, that in which one of its published `servers` failed requests.
 fn drawn_spans(row: &Row, servers: &[Row], now: u32) -> Vec<BarSpan> {
     let mut drawn = Row { spans: Vec::with_capacity(row.spans.len()), ..Row::default() };
 
@@ -146,6 +160,7 @@ fn drawn_spans(row: &Row, servers: &[Row], now: u32) -> Vec<BarSpan> {
 
 /// Drops what the page does not show, so that neighbours of the same state become one span.
 fn with_state_only(span: Span, state: State) -> Span {
+    // All spans get the same authority, so that the worse state wins where they overlap.
     Span { observation: Observation::new(Authority::Alone, state), ..span }
 }
 

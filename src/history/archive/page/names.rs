@@ -8,7 +8,8 @@ use crate::history::archive::History;
 use crate::history::archive::report::is_recent;
 use crate::history::row::Row;
 
-/// Replaces the names that the operator has not chosen to publish. Of unnamed apps, only the sites stay.
+/// Replaces the names of the apps and of the servers with numbers, unless `page`, the setting `status_page`, allows
+/// showing them. It also drops the rows that have nothing from the last 90 days.
 pub fn conceal(page: &Page, history: &mut History, now: u32) {
     history.rows.retain(|row| is_recent(row, now));
     if !page.names_apps {
@@ -19,6 +20,7 @@ pub fn conceal(page: &Page, history: &mut History, now: u32) {
     }
 }
 
+/// Names the apps "Site 1", "Site 2" and so on. An app that has no row for a whole site is dropped.
 fn number_sites(rows: &mut Vec<Row>) {
     let sites: Vec<String> = rows.iter().filter(|row| row.is_site()).map(|row| row.app.clone()).collect();
 
@@ -29,6 +31,7 @@ fn number_sites(rows: &mut Vec<Row>) {
     });
 }
 
+/// Names the servers "Server 1", "Server 2" and so on. A removed server already has the neutral name [`FORMER_SERVER`].
 fn number_servers(rows: &mut [Row]) {
     let mut servers = Vec::new();
     for row in rows.iter().filter(|row| !row.is_site() && row.node != FORMER_SERVER) {
