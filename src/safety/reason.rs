@@ -140,7 +140,7 @@ impl Reason {
     }
 
     /// Whether the reason comes from the witness or quorum rule.
-    pub fn is_quorum(&self) -> bool {
+    pub fn is_from_quorum_rule(&self) -> bool {
         use Reason::{MissingNotTried, Suspecting, Waiting, WitnessNotTried};
         // A delay, a suspicion or a probe is still pending.
         let is_undecided = matches!(

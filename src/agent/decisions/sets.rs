@@ -60,7 +60,7 @@ impl Inputs<'_> {
 
             // The results of probing the apps of failed members. `update_probes` fills these in later in the pass.
             verified: Vec::new(),
-            sites: Vec::new(),
+            endpoint_answers: Vec::new(),
         }
     }
 

@@ -96,9 +96,9 @@ impl From<&Reason> for Block {
         match reason {
             Reason::Stalled => Self::Stall,
             _ if reason.is_no_quorum() => Self::NoQuorum,
-            // `is_quorum` is true for every reason that comes from the quorum or witness rule. The definite ones are
+            // `is_from_quorum_rule` is true for every reason that comes from the quorum or witness rule. The definite ones are
             // handled above.
-            _ if reason.is_quorum() => Self::PendingQuorum,
+            _ if reason.is_from_quorum_rule() => Self::PendingQuorum,
             _ => Self::Other,
         }
     }

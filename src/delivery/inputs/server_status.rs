@@ -135,7 +135,7 @@ impl AppDecision {
 
     /// Whether the server's public endpoint has answered its last probe. `None` if there is no result.
     fn has_answered(&self, instance: &Instance) -> Option<bool> {
-        self.sites.iter().find(|(node, _)| *node == instance.node).map(|(_, answered)| *answered)
+        self.endpoint_answers.iter().find(|(node, _)| *node == instance.node).map(|(_, answered)| *answered)
     }
 
     /// The verdict to report. If the server's own node cannot check it, the probe of its public endpoint decides.

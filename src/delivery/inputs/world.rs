@@ -76,7 +76,7 @@ pub struct AppDecision {
     /// Why this node's instance is down or in maintenance.
     pub cause: Option<String>,
     /// For each failed member that was probed: whether its public endpoint has answered the last probe.
-    pub sites: Vec<(Rc<str>, bool)>,
+    pub endpoint_answers: Vec<(Rc<str>, bool)>,
     /// Whether `publish_max` is set, so that healthy servers may be kept out of DNS.
     pub has_backups: bool,
     /// The app's primary server. There is only one if `publish_max` is 1.
@@ -109,7 +109,7 @@ impl<'a> World<'a> {
     /// (`Place::OnePerSide`) needs no quorum.
     pub fn allows(&self, place: Place) -> Result<(), &Reason> {
         match &self.may_act {
-            Err(reason) if place == Place::OnePerSide && reason.is_quorum() => Ok(()),
+            Err(reason) if place == Place::OnePerSide && reason.is_from_quorum_rule() => Ok(()),
             may_act => may_act.as_ref().copied(),
         }
     }
@@ -165,6 +165,7 @@ pub const ONLY_PICORED_FAILED: &str = "its picored does not answer";
 
 /// Describes a failed member.
 pub fn why_failed(apps: &[AppDecision], node: &str) -> &'static str {
-    let serves = |app: &AppDecision| app.sites.iter().any(|(name, answers)| *answers && **name == *node);
+    let serves =
+        |app: &AppDecision| app.endpoint_answers.iter().any(|(name, answers)| *answers && **name == *node);
     if apps.iter().any(serves) { ONLY_PICORED_FAILED } else { NOT_REACHABLE }
 }

@@ -27,6 +27,7 @@ mod with_ring {
 
     use crate::wire::base64;
 
+    /// Fails in a build without `ring`. Call it before any other function here.
     pub fn require() -> Result<(), String> {
         Ok(())
     }
@@ -36,10 +37,10 @@ mod with_ring {
         hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), message.as_bytes()).as_ref().into()
     }
 
-    /// The Ed25519 public key for this seed.
+    /// The Ed25519 public key for this seed of 32 bytes, which is a result of [`sign`].
     pub fn public_key(seed: &[u8]) -> Vec<u8> {
         Ed25519KeyPair::from_seed_unchecked(seed)
-            .expect("a signature has 32 bytes")
+            .expect("an HMAC-SHA-256 has 32 bytes")
             .public_key()
             .as_ref()
             .into()

@@ -18,7 +18,7 @@ impl Agent {
         for app in &mut self.decisions {
             app.verified =
                 app.instances.iter().filter_map(|server| verified(evidence, &app.name, server)).collect();
-            app.sites = app
+            app.endpoint_answers = app
                 .instances
                 .iter()
                 .filter_map(|server| endpoint_answer(evidence, &app.name, server))

@@ -61,7 +61,7 @@ impl<'a> View<'a> {
         }
 
         problems.retain(|problem| match problem {
-            Problem::MayNotAct(reason) => !reason.is_quorum() && **reason != Reason::Settling,
+            Problem::MayNotAct(reason) => !reason.is_from_quorum_rule() && **reason != Reason::Settling,
             Problem::NoQuorum { .. } | Problem::NotJoined(_) | Problem::FirstRun { .. } => false,
             _ => true,
         });
