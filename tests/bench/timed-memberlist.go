@@ -39,7 +39,11 @@ func main() {
 	flag.IntVar(&c.GossipNodes, "gossip_nodes", 0, "as in picored.json")
 	flag.IntVar(&c.SuspicionMult, "suspicion_mult", 0, "as in picored.json")
 	flag.IntVar(&c.IndirectChecks, "indirect_checks", 0, "as in picored.json")
+	likeSerf := flag.Bool("like_serf", false, "announces Serf's delegate versions, so that it can join picored")
 	flag.Parse()
+	if *likeSerf {
+		c.DelegateProtocolMin, c.DelegateProtocolMax, c.DelegateProtocolVersion = 2, 5, 5
+	}
 
 	var err error
 	c.SecretKey, err = base64.StdEncoding.DecodeString(*key)

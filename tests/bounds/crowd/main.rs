@@ -6,6 +6,9 @@
 //! suspicions, new tags, deaths and returns.
 //!
 //! The program prints the duration of each push/pull in microseconds, and exits when its standard input ends.
+//! `crowd --churn` is described in `churn.rs`.
+
+mod churn;
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -36,7 +39,6 @@ struct Player {
 }
 
 struct Crowd {
-    target: SocketAddr,
     port: u16,
     players: Mutex<Vec<Player>>,
     envelope: Envelope,
@@ -45,44 +47,35 @@ struct Crowd {
 
 fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
+    if args.first().is_some_and(|word| word == "--churn") {
+        return churn::run(&args[1..]);
+    }
     let [target, port, count, rate] = args.as_slice() else { panic!("crowd TARGET PORT COUNT RATE") };
-    let port: u16 = port.parse().expect("a port");
+    let target: SocketAddr = target.parse().expect("address and port");
     let rate: u32 = rate.parse().expect("a rate");
-    let crowd = Arc::new(Crowd {
-        target: target.parse().expect("address and port"),
-        port,
-        players: Mutex::new((0..count.parse().expect("a count")).map(player).collect()),
-        envelope: Envelope {
-            keys: KeyRing { keys: vec![Key::new(KEY).expect("32 bytes")] },
-            compress_from: 200,
-            compress_streams: true,
-            ..Envelope::default()
-        },
-        socket: UdpSocket::bind(("0.0.0.0", port)).expect("the port is free"),
-    });
-    let listener = TcpListener::bind(("0.0.0.0", port)).expect("the port is free");
-    let run = |work: fn(&Crowd, u32)| {
+    let crowd = Crowd::listen(port.parse().expect("a port"), count.parse().expect("a count"), &tags("up"));
+    let run = |work: fn(&Crowd, SocketAddr, u32)| {
         let crowd = Arc::clone(&crowd);
-        thread::spawn(move || work(&crowd, rate))
+        thread::spawn(move || work(&crowd, target, rate))
     };
-    run(|crowd, _| crowd.answer_packets());
-    run(Crowd::ping);
+    run(Crowd::keep_pinging);
     run(Crowd::synchronise);
     if rate > 1 {
         run(Crowd::tell_news);
     }
-    let accepting = Arc::clone(&crowd);
-    thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            let _ = accepting.answer_stream(stream);
-        }
-    });
     let _ = std::io::stdin().read_to_end(&mut Vec::new());
 }
 
-fn player(i: usize) -> Player {
-    let addr = [127, 1, (i / 250) as u8, (i % 250) as u8 + 1];
-    Player { name: format!("crowd{i:04}"), addr, incarnation: 1, meta: tags("up"), dead: false }
+impl Player {
+    fn new(i: usize, meta: &[u8]) -> Self {
+        let addr = [127, 1, (i / 250) as u8, (i % 250) as u8 + 1];
+        Self { name: format!("crowd{i:04}"), addr, incarnation: 1, meta: meta.into(), dead: false }
+    }
+
+    fn alive(&self, port: u16) -> Message<'_> {
+        let Self { name, addr, incarnation, meta, .. } = self;
+        Message::Alive(Alive { node: name, addr, port, incarnation: *incarnation, meta, vsn: &VSN })
+    }
 }
 
 fn tags(state: &str) -> Vec<u8> {
@@ -100,8 +93,29 @@ fn random(below: usize) -> usize {
 }
 
 impl Crowd {
-    fn send(&self, messages: &[Message<'_>]) {
-        self.send_to(self.target, messages);
+    /// Creates `count` members with the tags `meta`. From now on they answer at `port`.
+    fn listen(port: u16, count: usize, meta: &[u8]) -> Arc<Self> {
+        let crowd = Arc::new(Self {
+            port,
+            players: Mutex::new((0..count).map(|i| Player::new(i, meta)).collect()),
+            envelope: Envelope {
+                keys: KeyRing { keys: vec![Key::new(KEY).expect("32 bytes")] },
+                compress_from: 200,
+                compress_streams: true,
+                ..Envelope::default()
+            },
+            socket: UdpSocket::bind(("0.0.0.0", port)).expect("the port is free"),
+        });
+        let listener = TcpListener::bind(("0.0.0.0", port)).expect("the port is free");
+
+        let (answering, accepting) = (Arc::clone(&crowd), Arc::clone(&crowd));
+        thread::spawn(move || answering.answer_packets());
+        thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                let _ = accepting.answer_stream(stream);
+            }
+        });
+        crowd
     }
 
     fn send_to(&self, to: SocketAddr, messages: &[Message<'_>]) {
@@ -134,19 +148,19 @@ impl Crowd {
         }
     }
 
-    fn ping(&self, rate: u32) {
-        let mut seq = 1_000_000;
-        loop {
-            let (name, addr) = {
-                let players = self.players.lock().expect("no panic");
-                let player = &players[random(players.len())];
-                (player.name.clone(), player.addr)
-            };
-            let source = Source { addr: &addr, port: self.port, node: &name };
-            self.send(&[Message::Ping(Ping { node: "n0", seq, source })]);
-            seq += 1;
+    fn keep_pinging(&self, target: SocketAddr, rate: u32) {
+        for seq in 1_000_000.. {
+            self.ping("n0", target, seq);
             thread::sleep(Duration::from_secs(1) / rate);
         }
+    }
+
+    /// Pings a real node in the name of a random member.
+    fn ping(&self, node: &str, to: SocketAddr, seq: u32) {
+        let players = self.players.lock().expect("no panic");
+        let player = &players[random(players.len())];
+        let source = Source { addr: &player.addr, port: self.port, node: &player.name };
+        self.send_to(to, &[Message::Ping(Ping { node, seq, source })]);
     }
 
     /// Encodes the simulated members as a push/pull.
@@ -190,22 +204,30 @@ impl Crowd {
         stream.write_all(&seal(&self.envelope, false, nonce(), &reply)).ok()
     }
 
-    fn synchronise(&self, rate: u32) {
+    /// Returns whether the node has answered, or `None` if it takes no connection.
+    fn push_pull(&self, to: SocketAddr, join: bool) -> Option<bool> {
+        let request = seal(&self.envelope, true, nonce(), &self.table(join));
+        let began = Instant::now();
+        let mut stream = TcpStream::connect(to).ok()?;
+        let _ = stream.write_all(&request);
+        let has_answered = self.receive(&mut stream, false).is_some();
+        println!("{}", began.elapsed().as_micros());
+        Some(has_answered)
+    }
+
+    fn synchronise(&self, target: SocketAddr, rate: u32) {
         let mut join = true;
         loop {
-            let request = seal(&self.envelope, true, nonce(), &self.table(join));
             let began = Instant::now();
-            if let Ok(mut stream) = TcpStream::connect(self.target) {
-                let _ = stream.write_all(&request);
-                join = self.receive(&mut stream, false).is_none();
-                println!("{}", began.elapsed().as_micros());
+            if let Some(has_answered) = self.push_pull(target, join) {
+                join = !has_answered;
             }
             let pause = if join { Duration::from_secs(1) } else { PUSH_PULL / rate };
             thread::sleep(pause.saturating_sub(began.elapsed()));
         }
     }
 
-    fn tell_news(&self, rate: u32) {
+    fn tell_news(&self, target: SocketAddr, rate: u32) {
         for turn in 0_u32.. {
             thread::sleep(NEWS / rate);
             let mut players = self.players.lock().expect("no panic");
@@ -215,23 +237,16 @@ impl Crowd {
             let claim = Claim { node: &player.name, from: &from, incarnation: player.incarnation };
             match turn % 4 {
                 _ if player.dead => player.dead = false,
-                0 => self.send(&[Message::Suspect(claim)]),
+                0 => self.send_to(target, &[Message::Suspect(claim)]),
                 1 => {
-                    self.send(&[Message::Dead(claim)]);
+                    self.send_to(target, &[Message::Dead(claim)]);
                     player.dead = true;
                     continue;
                 }
                 _ => player.meta = tags(["up", "down", "maint"][random(3)]),
             }
             player.incarnation += 1;
-            self.send(&[Message::Alive(Alive {
-                node: &player.name,
-                addr: &player.addr,
-                port: self.port,
-                incarnation: player.incarnation,
-                meta: &player.meta,
-                vsn: &VSN,
-            })]);
+            self.send_to(target, &[player.alive(self.port)]);
         }
     }
 }
