@@ -32,6 +32,10 @@ impl Agent {
         self.drain_checks();
         self.sample_failures(now);
         self.expire_overrides(now);
+        if self.rest.is_some() {
+            let has_probe_timed_out = self.rules.probes.handle_timeout(now);
+            self.needs_pass |= has_probe_timed_out;
+        }
         self.needs_pass |= is_due(self.next_pass());
         self.update_self_check(now);
         // Log the repeated messages that were held back.

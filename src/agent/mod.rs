@@ -78,6 +78,10 @@ pub struct Agent {
     needs_pass: bool,
     /// The end of the pause after the last pass. Until then, frequent inputs such as packets start no new pass.
     paused_until: Instant,
+    /// How many passes this process has made.
+    passes: u64,
+    /// Set while this node is in reserve, and lets news about other members wait.
+    rest: Option<pass::Rest>,
     /// The safety rules that decide whether this node may make changes at all.
     rules: NodeRules,
     /// The decisions of the last pass, in the order of `apps`.
@@ -90,6 +94,8 @@ pub struct Agent {
     actions: VecDeque<Action>,
     /// The encoded tags that this node last gave to gossip.
     announced_meta: Vec<u8>,
+    /// When a minor change of the tags, which was held back, will be announced.
+    minor_tags_due: Option<Instant>,
     /// When the state file is written, and whether that works.
     state_file: StateFile,
     /// The history of uptime.
@@ -150,6 +156,10 @@ pub(crate) struct Identity {
 impl Agent {
     pub fn membership(&self) -> &Membership {
         &self.membership
+    }
+
+    pub fn passes(&self) -> u64 {
+        self.passes
     }
 
     pub fn delivery(&self) -> &Delivery {

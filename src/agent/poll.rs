@@ -45,6 +45,8 @@ impl Agent {
             self.membership.next_deadline(),
             checks,
             pass.map(|at| at.max(self.paused_until)),
+            // A pass starts the probes that are due. They go on during a rest.
+            self.rest.as_ref().and_then(|_| self.rules.probes.next_deadline()),
             self.shutdown.deadline(),
             self.log_throttle.next_deadline(),
             self.operator.pings.deadline(),
@@ -58,6 +60,25 @@ impl Agent {
 
     /// When a pass is due without any input.
     pub(super) fn next_pass(&self) -> Option<Instant> {
+        let for_others = match &self.rest {
+            Some(rest) if rest.has_news => Some(rest.until),
+            Some(rest) => self.next_pass_for_others().map(|at| at.max(rest.until)),
+            None => self.next_pass_for_others(),
+        };
+        earliest([
+            for_others,
+            // The timers that decide whether this server has an old copy, and whether it announces an app as up.
+            earliest(
+                self.apps.iter().flat_map(|own| [own.site_version.deadline(), own.standing.next_deadline()]),
+            ),
+            self.hand_over.next_deadline(),
+            // The timers of the primaries and the standbys.
+            self.roles_deadline(),
+        ])
+    }
+
+    /// The earliest of the timers that can wait for the end of a rest, because they are about other members.
+    pub(super) fn next_pass_for_others(&self) -> Option<Instant> {
         // The next pings of the suspects, for the deadtime rule.
         let suspect_pings = self.membership.next_watch_round();
         earliest([
@@ -67,18 +88,12 @@ impl Agent {
             // `differing` has those of the handlers that deviate from it.
             earliest(self.decisions.iter().flat_map(|app| &app.differing).map(|(_, job)| job.until)),
             earliest(self.decisions.iter().map(|app| app.overall.until)),
-            // The timers that decide whether this server has an old copy, and whether it announces an app as up.
-            earliest(
-                self.apps.iter().flat_map(|own| [own.site_version.deadline(), own.standing.next_deadline()]),
-            ),
             suspect_pings,
             // When the next server is due back from its maintenance, which the history of uptime records.
             self.history.next_pass,
-            self.hand_over.next_deadline(),
             // The alarm that the servers' configuration files differ.
             self.setup_alarm.next_deadline(),
-            // The timers of the primaries and the standbys.
-            self.roles_deadline(),
+            self.minor_tags_due,
         ])
     }
 }

@@ -15,6 +15,18 @@ impl Delivery {
         self.handlers.iter().flat_map(|handler| handler.status(world)).collect()
     }
 
+    /// How many members must fail until this node is among the first few in line for any shared handler. It is 0 if the
+    /// node offers to run one, and `None` if it has none.
+    pub fn places_behind(&self) -> Option<usize> {
+        let states = self.shared_handlers().flat_map(Handler::tags);
+        states.map(|(state, _)| state.line.behind).min()
+    }
+
+    /// Whether a handler has work on this node even while it is in reserve.
+    pub fn has_own_duties(&self) -> bool {
+        !self.retired.is_empty() || self.handlers.iter().any(Handler::has_own_duties)
+    }
+
     /// Whether the first run is still to come, as in a new cluster. With shared jobs, that means that none of them
     /// knows its published set. Without shared jobs, it means that some job was configured recently and does not know
     /// its set. Until the first run, the agent counts all expected servers as voters, even those that do not answer.

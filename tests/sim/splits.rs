@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
+use picored::membership::State;
 use picored::safety::ranking::backup::Backup;
 
-use crate::engine::node::Health;
+use crate::engine::node::{Health, Node};
 use crate::engine::world::{Down, World};
 use crate::judges::mailbox;
 use crate::stories::failover::at_rest;
@@ -154,6 +155,38 @@ fn a_minority_gains_no_quorum_when_the_cut_moves() {
             assert!(quorum["has"] == false && quorum["electorate"] == 5, "{quorum}");
         }
         assert!(world.records("web").iter().all(|name| name.as_str() >= "n3"), "{}", world.picture());
+    });
+}
+
+/// Goal: servers that have returned count in the next split, however soon it comes.
+/// Method: the larger side of a split becomes the voters. The split heals. Soon afterwards, a minority is cut off that has
+/// half of those voters, or more.
+#[test]
+fn a_minority_gains_no_quorum_from_a_split_just_after_another() {
+    for_seeds(10, |seed| {
+        for (nodes, minority) in [(7, 3), (21, 9)] {
+            let mut world = cluster(seed, nodes);
+            // An inspection would end the rest of the nodes in reserve.
+            world.inspect_every = mins(60);
+            let names = world.names();
+            let names = Vec::from_iter(names.iter().map(String::as_str));
+            world.partition(&names[nodes - minority..]);
+            world.run_for(mins(4));
+            assert_eq!(world.ask(0, r#"{"cmd":"status"}"#)["quorum"]["electorate"], nodes - minority);
+
+            world.heal();
+            let is_whole = |node: &Node| {
+                let mut members = node.agent.as_ref().expect("it runs").membership().members();
+                members.all(|member| member.state == State::Alive && member.heard)
+            };
+            world.expect_within(mins(3), "all see all", |world| world.nodes.iter().all(is_whole));
+            world.partition(&names[..minority]);
+            world.run_for(mins(4));
+            for index in 0..minority {
+                let quorum = &world.ask(index, r#"{"cmd":"status"}"#)["quorum"];
+                assert!(quorum["has"] == false && quorum["electorate"] == nodes, "{quorum}");
+            }
+        }
     });
 }
 

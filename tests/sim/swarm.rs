@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use picored::agent::Setup;
+use picored::delivery::inputs::line::FIRST_FEW;
 use picored::delivery::{Config, Place};
 use picored::rng::Rng;
 use picored::safety::outside::Outside;
@@ -40,6 +41,8 @@ pub struct Recipe {
     has_old_nodes: bool,
     /// The last server is new. The first has another file, and lacks the relay, until the faults stop.
     is_half_set_up: bool,
+    /// There are more nodes than the first few in line, and those may die together.
+    has_reserve: bool,
 }
 
 impl Recipe {
@@ -57,7 +60,7 @@ impl Recipe {
 
 fn cluster(seed: u64, recipe: &Recipe) -> World {
     let mut world = World::new(seed);
-    let nodes = 2 + world.rng.below(6);
+    let nodes = if recipe.has_reserve { FIRST_FEW + 1 + world.rng.below(12) } else { 2 + world.rng.below(6) };
     world = world.nodes(nodes);
     if recipe.is_readme {
         world.settings = readme::settings(recipe.has_doors);
@@ -245,6 +248,9 @@ fn story(seed: u64, recipe: Recipe) {
     if recipe.has_wrong_answers {
         faults.add_wrong_answers();
     }
+    if recipe.has_reserve {
+        faults.add_deaths_of_the_first_few();
+    }
     let time = mins(3 + world.rng.below(10) as u64);
     play(&mut world, &mut faults, time);
     stop_faults(&mut world);
@@ -291,6 +297,16 @@ fn swarm_with_old_nodes() {
 #[test]
 fn swarm_with_a_half_set_up() {
     search(12, |seed| story(seed, Recipe { is_half_set_up: true, is_readme: true, ..Recipe::draw(seed) }));
+}
+
+/// Two thirds of these clusters have spare servers, and a fifth has old nodes.
+#[test]
+fn swarm_with_a_reserve() {
+    search(8, |seed| {
+        let backup = (!seed.is_multiple_of(3)).then(|| Backup::new(2 + seed as usize % 2, Vec::new()));
+        let has_old_nodes = seed.is_multiple_of(5);
+        story(seed, Recipe { has_reserve: true, backup, has_old_nodes, ..Recipe::draw(seed) });
+    });
 }
 
 /// A runner with a full disk writes DNS, is cut off at once, and crashes.

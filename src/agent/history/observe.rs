@@ -23,10 +23,11 @@ impl Agent {
         let set = self.published_set(&app.name);
         let published_count =
             app.instances.iter().filter(|instance| is_in(set.unwrap_or_default(), instance)).count();
-        let mut spans = Vec::with_capacity(app.instances.len() + 1);
+        let sees_others = !self.learns_too_late();
+        let mut spans = Vec::with_capacity(if sees_others { app.instances.len() + 1 } else { 1 });
 
         // The site's own row. Its state depends on the published set, so it has none while that set is unknown.
-        if set.is_some() {
+        if set.is_some() && sees_others {
             let observation = self.observe_site(app, published_count);
             spans.push(OpenSpan {
                 node: self.history.site_row.clone(),
@@ -37,7 +38,7 @@ impl Agent {
         }
 
         // The row of each instance.
-        for instance in &app.instances {
+        for instance in app.instances.iter().filter(|it| sees_others || it.node == self.identity.node) {
             let server = ServerFacts {
                 instance,
                 status: app.status(instance),
@@ -55,6 +56,12 @@ impl Agent {
             }
         }
         spans
+    }
+
+    /// Whether this node rests for so long that it would date the others' changes too late. A merge keeps the worse of two
+    /// states, so that would overrule the nodes that saw the change at once. Such a node records only its own rows.
+    pub(super) fn learns_too_late(&self) -> bool {
+        self.rest_in_reserve() > self.membership.probe_interval()
     }
 
     /// How reliable this node's observations are now. When the servers merge their histories, the observation with the

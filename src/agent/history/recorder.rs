@@ -32,6 +32,13 @@ impl Agent {
         self.history.next_pass = returns.filter(|&at| at > now).min();
     }
 
+    /// Notes that other members have changed during a rest. If this node does not record that, it asks its peers soon.
+    pub(crate) fn fetch_missed_history(&mut self, now: Instant) {
+        if !self.history.file.is_empty() && self.learns_too_late() {
+            self.hurry_history(now);
+        }
+    }
+
     /// Compares what this pass has observed of the app at `index` with its open spans. The spans that have ended go to the
     /// journal, followed by the backdated starts of those that replace them (`backdating.rs`).
     fn record_app(&mut self, now: Instant, index: usize) {

@@ -32,13 +32,14 @@ impl Agent {
             // A check's output does not explain a state that an operator set.
             let is_by_operator = forced || occurrence.state == AppState::Maint;
             let why = if is_by_operator { None } else { self.own_summary(now, &occurrence) };
-            self.emit(event_text::of_app(now, &occurrence, forced, change, why.as_deref()));
+            let event = event_text::of_app(now, &occurrence, forced, change, why.as_deref());
+            self.emit_about(node, event);
             // A new instance has come up for the first time. That ends no outage, so the event handlers are told
             // separately.
             if change == TagChange::FirstUp {
                 self.delivery.handle_news(occurrence);
             }
-            self.needs_pass = true;
+            self.note_news_of(node);
         }
     }
 

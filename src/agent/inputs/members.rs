@@ -15,8 +15,7 @@ impl Agent {
     /// Handles all events that the membership has queued. Runs after every input.
     pub(crate) fn drain_membership(&mut self, now: Instant) {
         while let Some(event) = self.membership.poll_event() {
-            self.state_file.note_change();
-            self.needs_pass |= event_text::affects_decisions(&event);
+            self.ask_for_pass(&event);
             // Tell the handlers that take Serf's events.
             if let Some((kind, node)) = serf_event(&event) {
                 self.delivery.handle_member(now, kind, node, self.membership.member(node));
@@ -32,13 +31,49 @@ impl Agent {
         }
     }
 
+    /// Asks for a pass if the event can change a decision, and for a write of the state file.
+    fn ask_for_pass(&mut self, event: &Gossip) {
+        let node = changed_member(event);
+        if node.is_some() || matches!(event, Gossip::Synced { .. } | Gossip::RecordsRequested { .. }) {
+            self.state_file.note_change_of_cluster();
+        } else {
+            self.state_file.note_change();
+        }
+
+        if let Some(node) = node {
+            self.note_news_of(node);
+        }
+        match event {
+            Gossip::Suspected { .. }
+            | Gossip::Failed { .. }
+            | Gossip::FoundFailed { .. }
+            | Gossip::Left { .. } => {
+                self.note_loss();
+            }
+            // Even a resting node fetches a new published set at once, so that `status` shows it.
+            Gossip::Updated { node } => {
+                if let Some(member) = self.membership.member(node) {
+                    self.needs_pass |= self.delivery.jobs().any(|(_, job)| job.lacks_run_of(member));
+                }
+            }
+            // Reaching a peer may satisfy the settle rule.
+            Gossip::Synced { error: None, .. } | Gossip::PacketLoss { .. } | Gossip::PacketLossOver => {
+                self.note_news()
+            }
+            _ => {}
+        }
+    }
+
     /// Logs the event. Errors that can repeat are logged only now and then.
     fn log_member_event(&mut self, now: Instant, event: &Gossip) {
         let is_sync = matches!(event, Gossip::Synced { error: None, .. });
         match event_text::of_membership(now, event) {
             // A node that asks for the turn syncs with every other server. That is not worth logging.
             _ if is_sync && self.operator.overrides.claim.is_some() => {}
-            event_text::LogAs::Event(event) => self.emit(event),
+            event_text::LogAs::Event(line) => match changed_member(event) {
+                Some(node) => self.emit_about(node, line),
+                None => self.emit(line),
+            },
             event_text::LogAs::Throttled(kind, text) => {
                 let count = 1;
                 let event = self.log_throttle.hit(now, kind, count, || text.clone());
@@ -125,6 +160,11 @@ impl Agent {
     /// Handles a member that has joined. `returned` is set if it was a member before.
     fn handle_joined(&mut self, now: Instant, node: &str, returned: bool) {
         self.compare_app_tags(now, node);
+        // A pass would give the member its vote back, but a split may come before the rest is over. The last count is
+        // still valid, because a rest ends when the majority may be lost.
+        if self.rest.is_some() && self.rules.votes.has_unsuspected_majority() {
+            self.rules.voters.give_vote_back(node);
+        }
         // The set-up adds a new server to the web server's files as it joins, so test the hand-over again.
         if self.apps.iter().any(|own| own.hand_over.needs_watching()) {
             self.hand_over.test_soon(now);
@@ -151,8 +191,25 @@ impl Agent {
         let Some(member) = self.membership.member(node) else { return };
         if is_new && *node != *self.identity.node {
             self.delivery.handle_news(Occurrence::new(kind, member, None));
-            self.needs_pass = true;
+            self.note_news();
         }
+    }
+}
+
+/// The member whose state or tags the event has changed.
+fn changed_member(event: &Gossip) -> Option<&str> {
+    match event {
+        Gossip::Joined { node, .. }
+        | Gossip::Suspected { node, .. }
+        | Gossip::Recovered { node, .. }
+        | Gossip::Failed { node, .. }
+        | Gossip::Left { node }
+        | Gossip::Updated { node }
+        | Gossip::Moved { node, .. }
+        | Gossip::Forgotten { node }
+        | Gossip::FoundFailed { node }
+        | Gossip::LastTags { node } => Some(node),
+        _ => None,
     }
 }
 

@@ -21,12 +21,29 @@ impl Agent {
     /// Sends an event to the log, to the clients of `events --follow`, and to the list of recent events.
     pub(crate) fn emit(&mut self, event: Event) {
         self.log(&event);
+        self.show_to_clients(event);
+    }
+
+    /// Sends an event to the clients of `events --follow`, and to the list of recent events.
+    fn show_to_clients(&mut self, event: Event) {
         if !self.operator.followers.is_empty() {
             let line = event.json_line(self.wall);
             let reply = |&client: &ClientId| Action::Reply { client, line: line.clone(), last: false };
             self.actions.extend(self.operator.followers.iter().map(reply));
         }
         self.events.push(event);
+    }
+
+    /// Like [`Agent::emit`], for an event about `node`. A resting node logs only so many events about other members,
+    /// and then just their number.
+    pub(crate) fn emit_about(&mut self, node: &str, event: Event) {
+        if *node == *self.identity.node || self.take_log_line() {
+            return self.emit(event);
+        }
+        let text = || "events about other servers were left out; the runner's log has all of them".into();
+        let summary = self.log_throttle.hit(event.at, Kind::NewsNotLogged, 1, text);
+        self.log_throttled(summary);
+        self.show_to_clients(event);
     }
 
     /// Sends an event only to the log.

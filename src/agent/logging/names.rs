@@ -113,6 +113,7 @@ names! {
         LoopLate = "loop-late",
         TagsTooLong = "tags-too-long",
         KeysRefused = "keys-refused",
+        NewsNotLogged = "news-not-logged",
     }
 }
 

@@ -4,6 +4,7 @@ use core::net::SocketAddr;
 
 use crate::agent::logging::events::Event;
 use crate::agent::logging::names::LogEvent;
+use crate::control::Level;
 use crate::limits::LOG_REPEAT;
 use crate::time::Instant;
 use crate::wire;
@@ -25,6 +26,7 @@ pub enum Kind {
     Late,
     TagsTooLong,
     KeysRefused,
+    NewsNotLogged,
 }
 
 impl Kind {
@@ -43,6 +45,7 @@ impl Kind {
             Self::Late => LogEvent::LoopLate,
             Self::TagsTooLong => LogEvent::TagsTooLong,
             Self::KeysRefused => LogEvent::KeysRefused,
+            Self::NewsNotLogged => LogEvent::NewsNotLogged,
         }
     }
 }
@@ -191,6 +194,7 @@ impl Slot {
         let event = Event::warn(now, self.kind.name(), &*self.text);
         let event = match self.kind {
             Kind::Bad(kind) => event.with("kind", wire::Error::KINDS.get(kind).unwrap_or(&"other")),
+            Kind::NewsNotLogged => Event { level: Level::Info, ..event },
             _ => event,
         };
         if count > 1 { event.with("count", &count.to_string()) } else { event }

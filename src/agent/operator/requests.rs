@@ -26,6 +26,10 @@ impl Agent {
     }
 
     fn dispatch(&mut self, now: Instant, client: ClientId, uid: Option<u32>, request: Request) -> Result<()> {
+        // cron sends a ping every minute, which should stay cheap.
+        if !matches!(request, Request::Ping) {
+            self.catch_up(now);
+        }
         match request {
             // Questions.
             Request::Ping => self.reply(client, reply_line(&Done { message: "here".into() })),

@@ -2,13 +2,15 @@
 //!
 //! A pass has three parts. It brings this server's own facts and tags up to date, and finds whether the node may act. It
 //! then decides each app's desired set. Finally it acts: it logs, asks for probes, and starts handlers and other children.
-//! An input asks for a pass by setting `needs_pass`, and `pacing.rs` decides when it runs.
+//! An input asks for a pass by setting `needs_pass`, and `pacing.rs` decides when it runs. In a large cluster, most nodes
+//! put off the passes for news about other members (`rest.rs`).
 //!
 //! A node has *settled* once it has finished waiting, after its start, for its peers and its first check results.
 
 mod alarms;
 mod children;
 mod pacing;
+mod rest;
 
 use std::rc::Rc;
 
@@ -21,6 +23,8 @@ use crate::delivery::{self, AppDecision, Delivery};
 use crate::membership::Member;
 use crate::tags::Name;
 use crate::time::Instant;
+
+pub(super) use rest::Rest;
 
 impl Agent {
     /// Runs one pass. If its decisions change this server's own state, it sets `needs_pass` again, because those
@@ -117,6 +121,11 @@ impl Agent {
         self.drain_hand_over(now);
         self.start_standby_jobs(now);
         self.update_tags(now);
+    }
+
+    /// Whether a job has published an address of this server.
+    pub(crate) fn is_published(&self) -> bool {
+        self.delivery.jobs().any(|(_, job)| job.record().has_address_of(&self.identity.node))
     }
 
     /// Keeps every published server in the member list, however long ago it failed.

@@ -2,7 +2,8 @@
 //!
 //! In a small cluster, a pass follows every change at once. With many members or apps a pass is expensive, so the agent
 //! pauses after each one, and the next pass handles all packets and check results that have arrived meanwhile. For
-//! example, three members with two apps never pause, and ten members with twenty apps pause for 44 ms.
+//! example, three members with two apps never pause, and ten members with twenty apps pause for 44 ms. A node in
+//! reserve waits much longer after news about other members (`rest.rs`).
 
 use core::time::Duration;
 
@@ -13,14 +14,11 @@ use crate::membership::SILENCE_LONG;
 use crate::text;
 use crate::time::Instant;
 
-/// The size up to which a pass follows every change at once. It applies both to the number of members and to the
-/// estimated cost of a pass.
-const SMALL_MAX: usize = 64;
+/// The estimated cost of a pass up to which it follows every change at once.
+const SMALL_COST_MAX: usize = 64;
 
-/// The longest pause between two passes, unless [`IDLE_PAUSE_MAX`] applies.
+/// The longest pause between two passes.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
-/// The longest pause between two passes on a node of a large cluster that has no urgent duties.
-const IDLE_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 impl Agent {
     /// Runs before each input, and detects a stalled event loop.
@@ -64,9 +62,14 @@ impl Agent {
         // the last pass, and `membership` the current one. If they differ, a pass is needed.
         self.needs_pass |= self.rules.awaits_ping != self.membership.awaits_ping();
         if self.needs_pass && now >= self.paused_until {
+            if self.rest.take().is_some_and(|rest| rest.has_news) {
+                self.fetch_missed_history(now);
+            }
             self.run_pass(now);
+            self.passes += 1;
             self.paused_until = now + self.pause_after_pass();
-            self.state_file.note_change();
+            self.rest = self.rest_after_pass(now);
+            self.state_file.note_change_of_cluster();
         }
         self.drain_probes();
         self.persist_when_due(now);
@@ -82,19 +85,9 @@ impl Agent {
         }
 
         let members = self.membership.members().len();
-        // In a large cluster, a node without urgent duties pauses for 10 ms per member above `SMALL_MAX`.
-        if members > SMALL_MAX && !self.has_urgent_duties() {
-            return Duration::from_millis(10 * (members - SMALL_MAX) as u64).min(IDLE_PAUSE_MAX);
-        }
-
         // Estimate the work of a pass: each app costs one unit per member, and about eight units by itself. The pause
-        // is 150 µs per unit above `SMALL_MAX`.
+        // is 150 µs per unit above `SMALL_COST_MAX`.
         let cost = self.apps.len() * (members + 8);
-        Duration::from_micros(150 * cost.saturating_sub(SMALL_MAX) as u64).min(PAUSE_MAX)
-    }
-
-    /// Whether this node pings a suspect for the deadtime rule, or is the runner of a job.
-    fn has_urgent_duties(&self) -> bool {
-        self.membership.watches().next().is_some() || self.delivery.jobs().any(|(_, job)| job.runs_here())
+        Duration::from_micros(150 * cost.saturating_sub(SMALL_COST_MAX) as u64).min(PAUSE_MAX)
     }
 }

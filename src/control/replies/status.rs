@@ -73,7 +73,10 @@ replies! {
         pub published: Vec<String>,
         /// Whether the server could become the runner of the shared handlers that publish addresses. It is `null` if
         /// there are no such handlers.
+        /// It is also `null` for a server in reserve.
         pub takes_over: Option<bool>,
+        /// Set if the server is not among the first eight in line for those handlers, and waits until it is needed.
+        pub is_in_reserve as "in_reserve": bool,
         /// Set if all shared handlers that publish addresses have the setting `retest`. Every node then tests them
         /// regularly with a dry run, so that a wrong key for the DNS provider would be noticed. The field's name in
         /// JSON is `retested`.

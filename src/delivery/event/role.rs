@@ -60,7 +60,8 @@ impl EventQueue {
         // The tag only shows a run that other nodes have to wait for. They need not wait for one that has only local
         // events, or whose process has survived KILL.
         let is_awaited = self.in_flight.as_ref().is_some_and(InFlight::concerns_peers);
-        self.state.update_availability(pass, is_awaited && !handler.run_is_stuck, handler.wants_takeover);
+        let is_running = is_awaited && !handler.run_is_stuck;
+        self.state.update_availability(pass, is_running, handler.wants_takeover, self.tag().number);
         self.role.has_packet_loss =
             pass.world.member(pass.world.node).is_some_and(|me| me.tags().has(Name::PacketLoss));
     }
@@ -86,6 +87,11 @@ impl EventQueue {
     /// Whether this node sends all of the handler's events, and not only its local ones.
     pub(super) fn sends_all(&self, config: &Config) -> bool {
         !config.place.is_one() || self.is_runner()
+    }
+
+    /// Whether an event is waiting that only this node can send.
+    pub fn has_local_events(&self) -> bool {
+        self.backlog.events().any(|event| event.kind.is_local())
     }
 
     /// Whether this node sends `event`. It always sends its local events, whatever `where` says, because no other node

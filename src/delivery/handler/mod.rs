@@ -163,6 +163,20 @@ impl Handler {
         self.config = config.clone();
     }
 
+    /// Whether the handler has work on this node even while it is in reserve: it is not shared, a process of it is
+    /// running, or it has to fetch a peer's record or to send what only this node can.
+    pub fn has_own_duties(&self) -> bool {
+        let has_work = match &self.work {
+            ModeState::Jobs(jobs) => {
+                jobs.iter().any(|job| job.runs_here() || !job.replica.missing.is_empty())
+            }
+            ModeState::Events(queue) => queue.has_local_events() || !queue.replica.missing.is_empty(),
+            ModeState::Serf(_) => false,
+            ModeState::Fence(_) => true,
+        };
+        has_work || !self.config.place.is_one() || self.load().running > 0
+    }
+
     /// Whether a run is under way that is not stuck.
     pub fn is_running(&self) -> bool {
         self.child.as_ref().is_some_and(|child| !child.is_stuck())

@@ -3,6 +3,7 @@
 pub(super) mod config;
 pub mod env_file;
 pub(super) mod event_kind;
+pub mod line;
 pub(super) mod occurrence;
 pub mod saved_event;
 pub mod server_status;

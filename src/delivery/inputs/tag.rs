@@ -111,13 +111,24 @@ pub fn jobs_of(member: &Member) -> impl Iterator<Item = (&str, &str)> {
 /// Before the first run, a hash of the handler's and the node's names picks one (rendezvous hashing). Paused nodes
 /// count only if no other node is able to run.
 pub fn runner<'a>(handler: &str, tags: impl Iterator<Item = (&'a str, Tag)>) -> Option<&'a str> {
-    // The greatest tuple wins. The node's name breaks a tie.
-    let rank = |(node, tag): (&'a str, Tag)| {
-        let weight = if tag.number == 0 { rendezvous(handler, node) } else { 0 };
-        (tag.state != Availability::Paused, tag.number, weight, node)
-    };
-    let first = tags.filter(|(_, tag)| tag.state != Availability::Unable).map(rank).max();
-    first.map(|(.., node)| node)
+    let able = tags.filter(|(_, tag)| tag.state != Availability::Unable);
+    let first =
+        able.map(|(node, tag)| (tag.state != Availability::Paused, rank(handler, node, tag.number))).max();
+    first.map(|(_, rank)| rank.node)
+}
+
+/// A node's claim to be the runner. The fields are compared in their order, and the greatest wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank<'a> {
+    last_run: u32,
+    /// The rendezvous hash of a node that has never run the handler, and otherwise 0.
+    weight: u64,
+    node: &'a str,
+}
+
+/// The rank of `node`, whose tag has the run number `last_run`.
+pub(super) fn rank<'a>(handler: &str, node: &'a str, last_run: u32) -> Rank<'a> {
+    Rank { last_run, weight: if last_run == 0 { rendezvous(handler, node) } else { 0 }, node }
 }
 
 /// The weight of `node` for `handler` in rendezvous hashing (Thaler and Ravishankar 1998). The hash FNV-1a mixes its

@@ -7,17 +7,26 @@
 use super::Job;
 use crate::delivery::inputs::config::{Config, Mode};
 use crate::delivery::inputs::occurrence::one_line;
-use crate::delivery::inputs::tag::Tag;
+use crate::delivery::inputs::tag::{Availability, Tag};
 use crate::delivery::peers::fetch;
 use crate::delivery::peers::peer_runs::PeerRuns;
-use crate::delivery::records::record::{Record, Said};
+use crate::delivery::records::record::{Record, RunEntry, Said};
 use crate::delivery::runs::context::{Outbox, Pass};
 use crate::delivery::runs::output::ReportKind;
 use crate::delivery::saved::SavedJob;
+use crate::membership::Member;
 use crate::safety::addresses::contains;
 use crate::time::Instant;
 
 impl Job {
+    /// Whether the tag of `member` shows a run that has ended, and that this node does not know.
+    pub fn lacks_run_of(&self, member: &Member) -> bool {
+        Tag::of(member, &self.state.key).is_some_and(|tag| {
+            let run = RunEntry { number: tag.number, hash: tag.hash.value() };
+            tag.state != Availability::Running && run.number > 0 && !self.record().knows(&member.name, run)
+        })
+    }
+
     /// Notes the runs that the members' tags announce, and deals with those whose record does not arrive.
     pub(in crate::delivery) fn read_tags(
         &mut self,

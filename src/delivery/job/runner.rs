@@ -36,7 +36,7 @@ impl Job {
             handler.wants_takeover || is_undecided || first_run.is_some() || app.awaits_checks;
         // A run is stuck if its process has survived KILL. The other nodes should not wait for it.
         let is_running = self.current.is_some() && !handler.run_is_stuck;
-        self.state.update_availability(pass, is_running, wants_takeover);
+        self.state.update_availability(pass, is_running, wants_takeover, self.tag().number);
         first_run
     }
 

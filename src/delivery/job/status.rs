@@ -4,6 +4,7 @@
 
 use super::Job;
 use crate::delivery::inputs::config::{Config, Mode};
+use crate::delivery::inputs::line;
 use crate::delivery::inputs::tag::{Availability, Tag};
 use crate::delivery::inputs::world::World;
 use crate::delivery::records::record::Said;
@@ -47,11 +48,19 @@ impl Job {
     /// Whether the last run has failed, and a takeover by another node is unlikely to help. That is assumed if no node
     /// is available to run the job, or if at least two have become unavailable.
     pub(in crate::delivery) fn is_stuck(&self, config: &Config, world: &World<'_>) -> bool {
+        if self.failure().is_none() {
+            return false;
+        }
         let peers = world.others().filter(|member| member.state.is_running() && config.place.is_one());
-        let tags = peers.filter_map(|member| Tag::of(member, &self.state.key)).chain([self.tag()]);
+        let key = &self.state.key;
+        let tags = peers.filter_map(|member| Some((&*member.name, Tag::of(member, key)?)));
+        let tags = tags.chain([(world.node, self.tag())]);
+        // The tag of a node in reserve says nothing about the handler.
+        let is_offered = |(node, tag)| !line::is_in_reserve(world.members, key, node, tag);
+        let tags = tags.filter(|entry| is_offered(*entry)).map(|(_, tag)| tag);
         let (available, unavailable): (Vec<Tag>, Vec<Tag>) =
             tags.partition(|tag| matches!(tag.state, Availability::Idle | Availability::Running));
-        self.failure().is_some() && (available.is_empty() || unavailable.len() >= 2)
+        available.is_empty() || unavailable.len() >= 2
     }
 
     /// Whether the alarm `handler-failing` applies. Either a fatal exit code has disabled the handler here, or it has

@@ -11,6 +11,7 @@ use super::output::{HandlerStatus, LastRun, Phase, ReportKind};
 use super::retry::RetryState;
 use super::waiting::Waiting;
 use crate::delivery::inputs::config::{Config, Place};
+use crate::delivery::inputs::line::{self, LinePlace};
 use crate::delivery::inputs::tag;
 use crate::delivery::inputs::tag::{Availability, Tag};
 use crate::delivery::inputs::world::World;
@@ -25,6 +26,7 @@ pub struct RunState {
     /// The app that the log names: a job's own, or that of the current run.
     pub app: Option<Box<str>>,
     pub availability: Availability,
+    pub line: LinePlace,
     pub retry: RetryState,
     /// The current or last run on this node.
     pub last: Option<Box<LastRun>>,
@@ -44,8 +46,14 @@ impl RunState {
     }
 
     /// Sets the state that the tag shows. `running` says that a run is under way, and `wants_takeover` asks other nodes
-    /// to take over.
-    pub fn update_availability(&mut self, pass: &mut Pass<'_>, running: bool, wants_takeover: bool) {
+    /// to take over. `last_run` is the run number in this node's tag.
+    pub fn update_availability(
+        &mut self,
+        pass: &mut Pass<'_>,
+        running: bool,
+        wants_takeover: bool,
+        last_run: u32,
+    ) {
         if let Some(until) = &self.orphan_until
             && pass.has_reached(*until)
         {
@@ -60,6 +68,13 @@ impl RunState {
         } else {
             Availability::Idle
         };
+
+        let ahead = line::ahead_of(pass.world.members, &self.key, pass.world.node, last_run);
+        let step_in_at = self.line.update(pass.now, ahead, self.availability == Availability::Idle);
+        pass.wake_at(step_in_at);
+        if self.line.behind > 0 && self.availability != Availability::Running {
+            self.availability = Availability::Unable;
+        }
     }
 
     /// Elects the runner from the running members' tags and from `own`, which is this node's tag.

@@ -49,7 +49,7 @@ impl SerfQueue {
         let config = handler.config;
         let world = pass.world;
         // `false`: the tag never shows a run. See `tag` for the reason.
-        self.state.update_availability(pass, false, handler.wants_takeover);
+        self.state.update_availability(pass, false, handler.wants_takeover, self.tag().number);
         // Only the current runner queues events. No other node takes over what it leaves undone.
         if !config.place.is_one() || self.is_runner(config, world) {
             let count = new.dropped + self.push(&new.calls, world.node, config);

@@ -14,7 +14,7 @@ use core::time::Duration;
 use crate::limits::OBSERVED_MAX;
 use crate::safety::ranking::Instance;
 pub use observation::{Observation, longest_tag, tag};
-pub use opinion::{has_answered, subject};
+pub use opinion::{has_answered, reports_failure, subject};
 pub use reports::{Reports, Verdict};
 
 /// How many nodes observe each server.

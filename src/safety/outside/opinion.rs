@@ -57,6 +57,11 @@ pub fn has_answered(tag: &str, node: &str) -> bool {
     reports.any(|report| report.id == id(node) && report.opinion == Opinion::Answers)
 }
 
+/// Whether an observer's `tag` has any opinion other than that a server answers.
+pub fn reports_failure(tag: &str) -> bool {
+    tag.split(',').any(|entry| !entry.is_empty() && !entry.ends_with(Opinion::Answers.as_str()))
+}
+
 /// The name under which a single address is observed. Older versions take it for a server that they do not know.
 pub fn subject(addr: IpAddr) -> Rc<str> {
     format!("@{addr}").into()

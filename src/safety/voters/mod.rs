@@ -28,7 +28,7 @@ pub use votes::Votes;
 
 /// How long the same majority must be alive before it replaces the voters.
 pub const STABLE: Duration = Duration::from_secs(60);
-/// The shorter wait when voters are only added. Without it, a rolling reboot makes the nodes' lists diverge until two
+/// The shorter wait when only new members are added. Without it, a rolling reboot makes the nodes' lists diverge until two
 /// healthy nodes each see only half of their voters.
 pub const STABLE_GROWING: Duration = Duration::from_secs(30);
 
@@ -45,6 +45,8 @@ pub struct Voters {
     dropped: Names,
     /// The live nodes.
     alive: Names,
+    /// The live nodes that have been away, and wait for a majority to give them their votes back.
+    returned: Vec<Rc<str>>,
     /// Since when the same nodes have been alive, and those that are not suspected have been a majority. It is `None`
     /// without such a majority.
     stable_since: Option<Instant>,
@@ -80,6 +82,12 @@ impl Voters {
         self.update_alive(view);
 
         let mut votes = self.count(view);
+        if votes.has_unsuspected_majority() && !self.returned.is_empty() {
+            for name in core::mem::take(&mut self.returned) {
+                self.give_vote_back(&name);
+            }
+            votes = self.count(view);
+        }
         // The wait for a stable majority runs only while the majority holds without the suspects. A suspect may be on the
         // other side of a partition, and a suspicion can last longer than `STABLE`.
         self.stable_since = self.stable_since.or(Some(now)).filter(|_| votes.has_unsuspected_majority());
@@ -100,6 +108,20 @@ impl Voters {
         votes
     }
 
+    /// Lets a node vote again that has been away. Call it only while the unsuspected voters are a majority, so that no
+    /// other part of the cluster has a quorum. A node that was never seen must wait for [`STABLE_GROWING`] instead,
+    /// or short-lived names would pile up as missing voters.
+    ///
+    /// Suppose that seven servers were split into four and three, and the four became the voters. The split heals, and
+    /// another follows. If the three still had no vote, two of the four could take themselves for half of the cluster.
+    pub fn give_vote_back(&mut self, name: &str) {
+        if let Some(voters) = &mut self.voters
+            && has(&self.seen, name)
+        {
+            insert(voters, name, None);
+        }
+    }
+
     /// How long the same majority must be alive before it becomes the voters.
     fn wait_before_change(&self) -> Duration {
         let are_all_voters_alive =
@@ -115,13 +137,21 @@ impl Voters {
         is_stable && may_change && self.voters.as_ref() != Some(&self.alive)
     }
 
-    /// Updates the list of live nodes. Each of them is added to `seen`, and removed from `dropped`.
+    /// Updates the list of live nodes. Each of them is added to `seen`, and removed from `dropped`. Those that are back
+    /// without a vote go into `returned`.
     fn update_alive(&mut self, view: &View<'_>) {
         debug_assert!(view.members.is_sorted_by_key(|member| member.name));
         let alive = view.members.iter().filter(|member| member.alive).map(|member| member.name);
         if !alive.clone().eq(self.alive.iter()) {
-            self.alive = Rc::new(alive.cloned().collect());
+            let before = core::mem::replace(&mut self.alive, Rc::new(alive.cloned().collect()));
             self.stable_since = None;
+
+            self.returned.retain(|name| has(&self.alive, name));
+            for name in without(&self.alive, &**before) {
+                if has(&self.seen, name) && !self.has_vote(name) {
+                    self.returned.push(name.clone());
+                }
+            }
         }
 
         if !self.dropped.is_empty() {

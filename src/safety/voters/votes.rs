@@ -49,6 +49,11 @@ impl Votes {
         self.alive * 2 == self.voters
     }
 
+    /// How many more voters must be suspected or fail to end the unsuspected majority. `None` if there is none.
+    pub fn losses_until_no_majority(&self) -> Option<usize> {
+        self.has_unsuspected_majority().then(|| self.alive - self.suspects - self.voters / 2)
+    }
+
     /// The number of voters for a report, in which a server with two votes counts once.
     pub fn servers(&self) -> usize {
         self.voters - self.doubles.len()

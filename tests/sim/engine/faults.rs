@@ -54,6 +54,11 @@ impl Faults {
         self.steps.splice(..0, [change_answers as Step; 6]);
     }
 
+    /// Adds the death of all nodes that offer to run the DNS handler, and the return of all that are off.
+    pub fn add_deaths_of_the_first_few(&mut self) {
+        self.steps.splice(..0, [kill_the_first_few as Step, start_all as Step]);
+    }
+
     fn of(world: &mut World, classes: &[(u32, Step)]) -> Self {
         let mut steps = Vec::new();
         for &(weight, step) in classes {
@@ -94,6 +99,24 @@ fn crash_or_start(world: &mut World) {
         world.crash_index(index, how);
     } else if !world.nodes[index].gone_for_good {
         world.start_index(index);
+    }
+}
+
+fn kill_the_first_few(world: &mut World) {
+    let key = format!("{}.{}", world.settings.handler_of(&world.settings.apps[0]), world.settings.apps[0]);
+    let how = if world.rng.chance(0.5) { Down::Machine } else { Down::Process };
+    for index in 0..world.nodes.len() {
+        if world.nodes[index].offers_to_run(&key) {
+            world.crash_index(index, how);
+        }
+    }
+}
+
+fn start_all(world: &mut World) {
+    for index in 0..world.nodes.len() {
+        if !world.nodes[index].is_running() && !world.nodes[index].gone_for_good {
+            world.start_index(index);
+        }
     }
 }
 

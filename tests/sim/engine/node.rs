@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use picored::agent::{Agent, AttemptId, HistoryJob};
 use picored::check::attempt::{Exit, Outcome};
+use picored::delivery::inputs::tag::{Availability, Tag};
 use picored::delivery::{Record, RunId};
 use picored::membership::{ResolveId, Timing};
 use picored::time::Instant;
@@ -480,6 +481,16 @@ impl Node {
     /// Whether `addr` is this node's IPv4 or IPv6 address.
     pub fn publishes(&self, addr: IpAddr) -> bool {
         addr == self.addr.ip() || addr == second_address(self.index)
+    }
+
+    /// Whether its tag `h.KEY` offers to run that job.
+    pub fn offers_to_run(&self, key: &str) -> bool {
+        let own = self.agent.as_ref().and_then(|agent| agent.membership().member(&self.name));
+        own.and_then(|member| Tag::of(member, key)).is_some_and(|tag| tag.state != Availability::Unable)
+    }
+
+    pub fn own_incarnation(&self) -> Option<u64> {
+        Some(self.agent.as_ref()?.membership().member(&self.name)?.incarnation.into())
     }
 
     pub fn source(&self) -> SocketAddr {

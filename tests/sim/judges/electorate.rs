@@ -63,6 +63,8 @@ pub struct Shadow {
     own: String,
     /// Nodes that an operator forgot and that have not returned. The configuration may still name them.
     forgotten: Names,
+    /// The members that a sample has shown as not alive. They get their votes back as soon as they return.
+    were_away: Names,
     /// Nodes that have really left. An agent may learn this without ever listing them as members.
     pub gone: Names,
 }
@@ -145,6 +147,8 @@ impl Shadow {
         if let Some(first) = &mut self.first {
             first.extend(names_of(view, |seen| !seen.is(&["left"])));
         }
+        self.were_away.extend(names_of(view, |seen| !seen.is_alive()));
+        self.give_votes_back(&sure);
         self.take_up(now);
         // The self-check may have failed briefly between two samples.
         let stable = now.since(self.surely_since.max(self.doubted)) >= 2 * STABLE + SLACK;
@@ -155,6 +159,19 @@ impl Shadow {
             self.first = self.first.take().filter(|_| has_none);
         }
         self.remember();
+    }
+
+    /// Adds the members that have returned to each candidate of which the unsuspected members, `sure`, are a majority.
+    fn give_votes_back(&mut self, sure: &Names) {
+        let returned = Vec::from_iter(self.were_away.intersection(&self.alive).cloned());
+        for mut voters in self.candidates.clone() {
+            if share_of(&voters, sure) == Share::Majority {
+                voters.extend(returned.iter().cloned());
+                if !self.candidates.contains(&voters) {
+                    self.candidates.push(voters);
+                }
+            }
+        }
     }
 
     /// Adds the current view to the candidates, if the agent may have adopted it.

@@ -26,6 +26,7 @@ pub mod predictions;
 pub mod readme;
 pub mod records;
 pub mod release_mails;
+mod reserve;
 pub mod restarts;
 pub mod resync;
 pub mod retests;

@@ -61,7 +61,15 @@ impl Agent {
                     self.sample_failures(now);
                 }
             }
-            Owner::Probe(id) => self.needs_pass |= self.rules.probes.handle_result(now, id, &outcome),
+            Owner::Probe(id) => {
+                let has_ended = self.rules.probes.handle_result(now, id, &outcome);
+                // Failures are counted one by one, so each needs a pass of its own.
+                if has_ended && outcome.passed() {
+                    self.note_news();
+                } else {
+                    self.needs_pass |= has_ended;
+                }
+            }
         }
     }
 

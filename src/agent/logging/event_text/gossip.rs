@@ -151,24 +151,3 @@ fn throttled(event: &Gossip) -> LogAs {
 pub fn conflict(node: &str, addr: SocketAddr) -> String {
     format!("{addr} claims the name {node} too; unless that server has moved there, rename one of the two")
 }
-
-/// Whether the event requires a new pass.
-pub fn affects_decisions(event: &Gossip) -> bool {
-    match event {
-        Gossip::Joined { .. }
-        | Gossip::Suspected { .. }
-        | Gossip::Recovered { .. }
-        | Gossip::Failed { .. }
-        | Gossip::Left { .. }
-        | Gossip::Updated { .. }
-        | Gossip::Moved { .. }
-        | Gossip::Forgotten { .. }
-        | Gossip::FoundFailed { .. }
-        | Gossip::PacketLoss { .. }
-        | Gossip::PacketLossOver
-        | Gossip::LastTags { .. } => true,
-        // Reaching a peer may end the node's wait after its start.
-        Gossip::Synced { error, .. } => error.is_none(),
-        _ => false,
-    }
-}

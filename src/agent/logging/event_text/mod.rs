@@ -14,7 +14,7 @@ use crate::limits::REASON_MAX;
 pub use apps::{
     SILENT, not_reached, of_app, of_fault, of_guard, of_own_app, of_reachability, published, still_serves,
 };
-pub use gossip::{LogAs, affects_decisions, conflict, of_membership, packet_loss};
+pub use gossip::{LogAs, conflict, of_membership, packet_loss};
 pub use node::{
     ended, leaving, log_level, log_not_written, may_act, may_not_act, of_quorum, of_witnesses, restarting,
     restored, started, state_not_stored, state_of_another_cluster, state_stored, stopping,
@@ -50,7 +50,6 @@ mod tests {
     use crate::agent::LogEvent;
     use crate::agent::logging::events::Event;
     use crate::control::Level;
-    use crate::membership;
     use crate::time::Instant;
 
     #[test]
@@ -61,14 +60,5 @@ mod tests {
             Event::new(Instant::ZERO, Level::Info, LogEvent::Publish, "").with("addrs", &list(addrs.iter()));
         let (_, shown) = &event.fields[0];
         assert!(shown.ends_with(",203.0.113.23,+50"), "{shown}");
-    }
-
-    #[test]
-    fn only_relevant_membership_events_cause_a_pass() {
-        let addr = "192.0.2.1:7946".parse().unwrap();
-        assert!(affects_decisions(&membership::Event::Updated { node: "a".into() }));
-        assert!(affects_decisions(&membership::Event::Synced { addr, join: true, error: None }));
-        assert!(!affects_decisions(&membership::Event::Refuted { incarnation: 3 }));
-        assert!(!affects_decisions(&membership::Event::Synced { addr, join: true, error: Some("x".into()) }));
     }
 }

@@ -30,7 +30,7 @@ impl View<'_> {
             overrides: self.overrides(),
             state_problem: self.state_file.problem(),
             members: count(&members),
-            servers: self.servers().map(|member| self.server(member)).collect(),
+            servers: self.servers().map(|member| self.server(&members, member)).collect(),
             apps: apps.map(|(own, decision)| self.app(own, decision, verbose)).collect(),
             handlers: self.handlers.iter().map(|handler| self.handler(handler, verbose)).collect(),
             rss_kib: self.operator.rss_kib,

@@ -5,6 +5,7 @@
 use super::problem::Problem;
 use super::view::View;
 use crate::control;
+use crate::delivery::inputs::line;
 use crate::delivery::inputs::server_status::{Placement, VerdictCause};
 use crate::delivery::inputs::tag::{self, Availability, Tag};
 use crate::delivery::inputs::world::why_failed;
@@ -14,8 +15,8 @@ use crate::safety::ranking::Verdict;
 use crate::tags::{Name, to_text};
 
 impl<'a> View<'a> {
-    /// The row of one server.
-    pub fn server(&self, member: &Member) -> control::Server {
+    /// The row of one of the `members`.
+    pub fn server(&self, members: &[&Member], member: &Member) -> control::Server {
         let is_published = |app: &&AppDecision| {
             let (Some(set), Some(instance)) = (&app.published, app.instance(&member.name)) else {
                 return false;
@@ -23,14 +24,17 @@ impl<'a> View<'a> {
             app.has_jobs && instance.is_in(set)
         };
         let shared = || self.delivery.jobs().filter(|(config, _)| config.place.is_one());
-        let obstacle = shared().find_map(|(config, job)| self.obstacle(member, config, &job.app));
+        let obstacle = shared().find_map(|(config, job)| self.obstacle(members, member, config, &job.app));
+        let is_in_reserve = obstacle.is_none()
+            && shared().any(|(config, job)| is_in_reserve(members, member, config, &job.app));
         control::Server {
             node: member.name.to_string(),
             state: member.state.into(),
             apps: self.decisions.iter().filter_map(|app| self.app_text(member, app)).collect(),
             published: self.decisions.iter().filter(is_published).map(|app| app.name.to_string()).collect(),
-            // `None` if there is no shared job to take over.
-            takes_over: shared().next().map(|_| obstacle.is_none()),
+            // `None` if there is no shared job to take over, or if the member does not say whether it could.
+            takes_over: shared().next().filter(|_| !is_in_reserve).map(|_| obstacle.is_none()),
+            is_in_reserve,
             // Whether all shared handlers have periodic dry runs.
             is_retested: shared().all(|(config, _)| config.retest.is_some()),
             obstacle,
@@ -63,7 +67,7 @@ impl<'a> View<'a> {
     }
 
     /// Why `member` could not run this job.
-    fn obstacle(&self, member: &Member, config: &Config, app: &str) -> Option<String> {
+    fn obstacle(&self, members: &[&Member], member: &Member, config: &Config, app: &str) -> Option<String> {
         let name = &config.name;
         if !member.state.is_running() {
             return Some(why_failed(&self.decisions, &member.name).into());
@@ -75,6 +79,7 @@ impl<'a> View<'a> {
         match Tag::of(member, &tag::key(name, Some(app))).map(|tag| tag.state) {
             None => Some(format!("it has no handler {name} for {app}")),
             Some(Availability::Paused) => Some(format!("its last runs of {name} failed")),
+            Some(Availability::Unable) if is_in_reserve(members, member, config, app) => None,
             Some(Availability::Unable) => Some(format!("it may not make changes, or {name} gave up there")),
             Some(Availability::Idle | Availability::Running) => None,
         }
@@ -94,4 +99,10 @@ impl<'a> View<'a> {
         }
         failed
     }
+}
+
+/// Whether `member` stands behind the first few in line for this job, and so makes no offer to run it.
+fn is_in_reserve(members: &[&Member], member: &Member, config: &Config, app: &str) -> bool {
+    let key = tag::key(&config.name, Some(app));
+    Tag::of(member, &key).is_some_and(|tag| line::is_in_reserve(members, &key, &member.name, tag))
 }

@@ -20,6 +20,10 @@ use crate::time::Instant;
 /// The minimum time between writes that are not urgent.
 const WRITE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The time between writes for news about other members, for each member. The file grows with the cluster, and so does
+/// the number of changes. A node learns all such news again after a restart.
+const CLUSTER_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(300);
+
 /// The delay after a failed write.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -38,6 +42,10 @@ pub(crate) struct StateFile {
     pub(super) strains: Vec<(Box<str>, Box<str>)>,
     /// Set if the state may have changed since the last write.
     changed: bool,
+    /// Set if what this node knows about other members may have changed since the last write.
+    has_cluster_changed: bool,
+    /// The earliest time at which such a change is looked for.
+    next_cluster_check: Instant,
     /// The earliest time for a write that is not urgent.
     next_write: Instant,
     /// The hash of the last text sent to the driver. `None` before the first write and after a failure.
@@ -93,8 +101,20 @@ impl StateFile {
         self.changed = self.exists;
     }
 
+    /// Like [`Self::note_change`], for news about other members. In a large cluster it is written later.
+    pub fn note_change_of_cluster(&mut self) {
+        self.has_cluster_changed = self.exists;
+    }
+
+    /// When the file is next due to be written.
     pub fn deadline(&self) -> Option<Instant> {
-        self.changed.then_some(self.next_write)
+        if self.changed {
+            Some(self.next_write)
+        } else if self.has_cluster_changed {
+            Some(self.next_write.max(self.next_cluster_check))
+        } else {
+            None
+        }
     }
 }
 
@@ -113,6 +133,11 @@ impl Agent {
         }
         let text = self.state_text(now);
         self.state_file.changed = false;
+        self.state_file.has_cluster_changed = false;
+        let interval = CLUSTER_INTERVAL_PER_MEMBER * self.membership.members().len() as u32;
+        if interval > WRITE_INTERVAL {
+            self.state_file.next_cluster_check = now + interval;
+        }
         if self.state_file.written_hash != Some(hash(&text)) {
             self.write(now, text, None);
         }

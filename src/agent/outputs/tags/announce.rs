@@ -13,9 +13,15 @@ impl Agent {
         // over TCP.
         let Encoded { meta, long, problem } = self.encoded_tags();
         self.note_tags_problem(now, problem);
-        if meta == self.announced_meta {
+        let has_changed = meta != self.announced_meta;
+        if has_changed && self.holds_back(now, &meta) {
             return;
         }
+        self.minor_tags_due = None;
+        if !has_changed {
+            return;
+        }
+        self.state_file.note_change();
         self.membership.set_meta(now, &meta, &long);
         self.announced_meta = meta;
 

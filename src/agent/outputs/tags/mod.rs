@@ -1,13 +1,14 @@
 //! Builds the tags that this node announces. `src/tags.md` says what each one means.
 //!
 //! Gossip has little room, so the tags come in three classes: `needed.rs`, `hints.rs` and `causes.rs` each collect one.
-//! `encoding.rs` fits them into the room, and `announce.rs` gives the result to gossip.
+//! `encoding.rs` fits them into the room, and `announce.rs` gives the result to gossip, unless `minor.rs` holds it back.
 
 mod announce;
 mod causes;
 mod encoding;
 mod excerpt;
 mod hints;
+mod minor;
 mod needed;
 
 use crate::agent::operator::overrides::Overrides;

@@ -115,6 +115,7 @@ fn takeover_text(status: &Status) -> String {
             Some(true) => "can take over (not tested)",
             Some(false) => "cannot take over",
             // There are no such handlers, so the state of the member is shown.
+            None if server.is_in_reserve => "in reserve",
             None => &server.state,
         };
         entries.push([&server.node, " ", ability].concat());

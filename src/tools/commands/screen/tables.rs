@@ -25,6 +25,7 @@ pub fn servers(out: &mut String, status: &Status, colour: bool) {
             (_, Some(obstacle)) => table.toned(&["no: ", obstacle].concat(), Tone::Bad),
             (Some(_), None) if server.is_retested => table.toned("yes", Tone::Good),
             (Some(_), None) => table.cell("yes (not tested)"),
+            (None, None) if server.is_in_reserve => table.cell("in reserve"),
             (None, None) => table.cell("-"),
         }
     }
