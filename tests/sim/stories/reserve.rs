@@ -7,6 +7,7 @@ use picored::delivery::inputs::line::FIRST_FEW;
 use picored::safety::ranking::backup::Backup;
 
 use crate::engine::node::{Behaviour, Health, Node};
+use crate::engine::settings::Settings;
 use crate::engine::world::{Down, World};
 use crate::judges::mailbox;
 use crate::stories::readme;
@@ -14,9 +15,15 @@ use crate::{first_seed, for_seeds, hours, millis, mins, number_from_environment,
 
 /// Servers with the set-up that `init` writes, of which three are published.
 fn cluster(seed: u64, nodes: usize) -> World {
+    cluster_with(readme::settings(false), seed, nodes)
+}
+
+fn cluster_with(settings: Settings, seed: u64, nodes: usize) -> World {
     let mut world = World::new(seed).nodes(nodes);
-    world.settings = readme::settings(false);
+    world.settings = settings;
     world.settings.backup = Some(Backup::new(3, Vec::new()));
+    // The periodic run would fall into some counts and not into others.
+    world.settings.resync = hours(1);
     // An inspection asks for `status`, which ends a rest.
     world.inspect_every = hours(1);
     world.start_all_within(millis(20) * nodes as u32);
@@ -25,8 +32,12 @@ fn cluster(seed: u64, nodes: usize) -> World {
     world
 }
 
+fn large_size() -> usize {
+    number_from_environment("NODES").unwrap_or(96) as usize
+}
+
 fn large_cluster() -> World {
-    cluster(first_seed(), number_from_environment("NODES").unwrap_or(96) as usize)
+    cluster(first_seed(), large_size())
 }
 
 fn names(world: &World, fits: impl Fn(&Node) -> bool) -> Vec<String> {
@@ -105,7 +116,8 @@ fn kill_the_first_few(world: &mut World) -> Duration {
     for name in victims.iter().chain([&published]) {
         world.crash(name, Down::Machine);
     }
-    let took = world.expect_within(secs(45), "it is out", |world| !world.records("web").contains(&published));
+    // Gossip can take 40 s to suspect the last of eight, and that one may be the runner. The manual promises 90 s.
+    let took = world.expect_within(secs(90), "it is out", |world| !world.records("web").contains(&published));
     world.run_for(mins(5));
     assert!(world.records_are_right(), "{}", world.picture());
     assert_eq!(offering(world).len(), FIRST_FEW);
@@ -164,7 +176,9 @@ fn status_is_current_on_a_resting_node() {
 
 #[test]
 fn news_about_other_servers_costs_a_node_in_reserve_few_passes_and_writes() {
-    let mut world = large_cluster();
+    // No handler sends alerts, because it could not keep up with so many.
+    let settings = Settings { handlers: Vec::new(), ..readme::settings(false) };
+    let mut world = cluster_with(settings, first_seed(), large_size());
     let members = world.nodes.len() as u64;
     let mut spares = far_behind(&world, 30);
     let watched = spares.pop().expect("a node in reserve");
@@ -184,8 +198,8 @@ fn news_about_other_servers_costs_a_node_in_reserve_few_passes_and_writes() {
     let (passes, writes) = (passes - passes_before, writes - writes_before);
     say(&format!("600 changes among {members}: a node in reserve made {passes} passes and {writes} writes"));
 
-    // It rests for 60 ms and waits with a write for 300 ms, for each member. Fetching the alerts' log takes passes too.
-    assert!(passes <= 300_000 / (60 * (members - FIRST_FEW as u64)) + 60, "{passes} passes");
+    // It rests for 60 ms and waits with a write for 300 ms, for each member.
+    assert!(passes <= 300_000 / (60 * (members - FIRST_FEW as u64)) + 5, "{passes} passes");
     assert!(writes <= 300_000 / (300 * members) + 2, "{writes} writes");
 }
 
@@ -221,19 +235,18 @@ fn a_single_failed_check_on_each_spare_server_changes_few_tags() {
     let mut world = large_cluster();
     let spares = far_behind(&world, 1);
     let before = Work::so_far(&world);
-    spares.iter().for_each(|name| world.node_mut(name).failure_share = 1.0);
-    // Each app works again as soon as one check has failed.
-    world.expect_within(secs(30), "each has failed a check", |world| {
-        let mut is_done = true;
-        for name in &spares {
-            let node = world.node_mut(name);
-            if node.misbehaved_at.contains_key(&0) {
-                node.failure_share = 0.0;
+    // A check's outcome is fixed when it begins. So each app is repaired as soon as a check of it is under way.
+    spares.iter().for_each(|name| world.set_health(name, "web", Health::Wrong));
+    let deadline = world.now + secs(30);
+    while world.nodes.iter().any(|node| node.health[0] != Health::Up) {
+        assert!(world.now < deadline, "some were never checked");
+        world.run_for(millis(1));
+        for node in &mut world.nodes {
+            if node.attempts.values().any(|attempt| attempt.public.is_none()) {
+                node.health[0] = Health::Up;
             }
-            is_done &= node.failure_share == 0.0;
         }
-        is_done
-    });
+    }
     world.run_for(mins(2));
 
     let changes = Work::so_far(&world).tag_changes - before.tag_changes;
