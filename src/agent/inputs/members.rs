@@ -34,7 +34,11 @@ impl Agent {
     /// Asks for a pass if the event can change a decision, and for a write of the state file.
     fn ask_for_pass(&mut self, event: &Gossip) {
         let node = changed_member(event);
-        if node.is_some() || matches!(event, Gossip::Synced { .. } | Gossip::RecordsRequested { .. }) {
+        let is_exchange = matches!(
+            event,
+            Gossip::Synced { .. } | Gossip::RecordsRequested { .. } | Gossip::RecordsReceived { .. }
+        );
+        if node.is_some() || is_exchange {
             self.state_file.note_change_of_cluster();
         } else {
             self.state_file.note_change();
