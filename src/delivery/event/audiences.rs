@@ -50,7 +50,7 @@ impl Audiences {
     /// be told from a new wording. It may be empty.
     pub fn set_own(&mut self, kind: EventKind, app: Option<&str>, why: &str, key: &str) {
         for outages in self.iter_mut() {
-            outages.set_own(kind, app, why, key);
+            outages.local.set(kind, app, why, key);
         }
     }
 

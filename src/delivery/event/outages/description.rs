@@ -102,8 +102,8 @@ impl Outages {
             (EventKind::DiskFailing, _) => Causes::of_disk(member),
             (EventKind::CertificateExpiring, Some(app)) => Causes::of_certificate(member, app),
             // The other alarms are about this node's own state, and their cause was stored with that state.
-            _ => match self.local_state(kind, app) {
-                Some(state) => Causes::of_local_state(review.publication, &state.why, &state.key),
+            _ => match self.local.alarm(kind, app) {
+                Some(alarm) => Causes::of_local_state(review.publication, &alarm.why, &alarm.key),
                 None => Causes::default(),
             },
         }

@@ -3,18 +3,19 @@
 //! An outage has a *subject*, such as a node, an app on a node, or a site. It opens with an *alarm*, such as
 //! `app-down`, and closes with a *recovery*, such as `app-up`. A *topic* groups the kinds of events about one subject,
 //! and is named by its usual alarm: `app-down`, `app-maint` and `app-up` all have the topic `app-down`. Most subjects
-//! are read from the members' tags. The *local* ones, which only this node knows, are given to `set_own`.
+//! are read from the members' tags. The *local* ones, which only this node knows, come from the agent.
 //!
 //! | File | Job |
 //! | --- | --- |
 //! | `review` | Brings the list up to date in each pass, and returns the changes as events. |
-//! | `states`, `sites` | The current state of a subject. |
+//! | `states`, `sites`, `local` | The current state of a subject. |
 //! | `description`, `causes` | The cause of an outage. A cause may have a *key*, and a new key repeats the alarm. |
 //! | `maintenance`, `turns` | Whether an outage is *planned*, because an operator has caused it. |
 //! | `open_outage` | What an outage remembers until its recovery. |
 
 mod causes;
 mod description;
+mod local;
 mod maintenance;
 mod open_outage;
 mod review;
@@ -25,13 +26,14 @@ mod turns;
 use super::publication::Publication;
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::event_kind::EventKind;
-use crate::delivery::inputs::occurrence::{Occurrence, one_line};
+use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::saved_event::SavedEvent;
 use crate::delivery::inputs::world::World;
 use crate::delivery::runs::context::Pass;
 use crate::limits::{APPS_MAX, OUTAGES_MAX};
 use crate::time::Instant;
 pub use causes::{Causes, with_certificate, without_count};
+use local::LocalStates;
 pub use maintenance::MAINT_ASSUMED;
 use maintenance::Maintenance;
 use open_outage::OpenOutage;
@@ -42,7 +44,7 @@ use turns::Turns;
 pub struct Outages {
     pub audience: Audience,
     open: Vec<OpenOutage>,
-    local: Vec<LocalState>,
+    pub(super) local: LocalStates,
     /// The servers that have a turn. It is empty for [`Audience::Scripts`], which gets a turn as ordinary maintenance.
     turns: Turns,
     /// While another server reboots in its turn and this node lacks a quorum: when that server has to be back.
@@ -60,18 +62,6 @@ pub enum Audience {
     People,
 }
 
-/// The latest state of a subject that only this node knows, such as its quorum.
-#[derive(Clone)]
-struct LocalState {
-    /// The alarm or the recovery that describes the state.
-    kind: EventKind,
-    app: Option<Box<str>>,
-    /// The cause in words.
-    why: Box<str>,
-    /// Identifies the cause. If it changes, the alarm is sent again. It may be empty.
-    key: Box<str>,
-}
-
 /// The input of one call of [`Outages::review`], and the events that it has found so far.
 struct ReviewInProgress<'a, 'pass> {
     pass: &'a mut Pass<'pass>,
@@ -82,16 +72,6 @@ struct ReviewInProgress<'a, 'pass> {
 }
 
 impl Outages {
-    /// Notes the state of a local subject, with its cause `why` and the cause's `key`. Without a key, a call that
-    /// repeats the current state changes nothing, so the first cause is kept.
-    pub fn set_own(&mut self, kind: EventKind, app: Option<&str>, why: &str, key: &str) {
-        if key.is_empty() && self.local_state(kind.topic(), app).is_some_and(|state| state.kind == kind) {
-            return;
-        }
-        self.local.retain(|state| !state.is_about(kind.topic(), app));
-        self.local.push(LocalState { kind, app: app.map(Into::into), why: one_line(why), key: key.into() });
-    }
-
     /// Opens or updates the outage of `alarm`. Returns the alarm if it is new, or says something new.
     fn raise(&mut self, world: &World<'_>, alarm: Occurrence) -> Option<Occurrence> {
         if let Some(outage) = self.open.iter_mut().find(|outage| outage.alarm.has_subject_of(&alarm)) {
@@ -168,20 +148,10 @@ impl Outages {
     pub fn is_all_well(&self) -> bool {
         self.open.is_empty() && self.turns.is_empty()
     }
-
-    fn local_state(&self, topic: EventKind, app: Option<&str>) -> Option<&LocalState> {
-        self.local.iter().find(|state| state.is_about(topic, app))
-    }
 }
 
 impl Audience {
     pub fn of(config: &Config) -> Self {
         if config.group.is_some() { Self::People } else { Self::Scripts }
-    }
-}
-
-impl LocalState {
-    fn is_about(&self, topic: EventKind, app: Option<&str>) -> bool {
-        self.kind.topic() == topic && self.app.as_deref() == app
     }
 }

@@ -26,8 +26,7 @@ impl Outages {
         news: &[Occurrence],
     ) -> Vec<Occurrence> {
         let world = pass.world;
-        // Forget this node's own states about apps that it no longer has.
-        self.local.retain(|state| state.app.as_deref().is_none_or(|app| world.app(app).is_some()));
+        self.local.forget_removed_apps(world);
 
         // Only the handlers with `group`, which write to people, treat turns specially.
         if self.audience == Audience::People {
@@ -63,7 +62,7 @@ impl Outages {
 
         // The quorum returns a moment after the rebooted server, whose turn may be over by then. So a deadline that is
         // set stays until the quorum is back or the time is up.
-        let lacks_quorum = self.local.iter().any(|state| state.kind == EventKind::NoQuorum);
+        let lacks_quorum = self.local.alarm(EventKind::NoQuorum, None).is_some();
         let due = self.quorum_due.or(self.turns.end_of_reboot());
         self.quorum_due = due.filter(|&due| lacks_quorum && !pass.has_reached(due));
     }
@@ -108,9 +107,9 @@ impl Outages {
 
     /// Looks for alarms about the subjects that only this node knows, such as its quorum.
     fn review_local_states(&mut self, review: &mut ReviewInProgress<'_, '_>, me: &Member) {
-        for index in 0..self.local.len() {
-            let topic = self.local[index].kind.topic();
-            let app = self.local[index].app.clone();
+        for index in 0..self.local.alarms.len() {
+            let topic = self.local.alarms[index].kind.topic();
+            let app = self.local.alarms[index].app.clone();
             self.review_subject(review, me, topic, app.as_deref());
         }
     }

@@ -84,7 +84,7 @@ impl Outages {
             EventKind::DiskFailing if member.tags().has(Name::Disk) => Some(EventKind::DiskFailing),
             EventKind::DiskFailing => Some(EventKind::DiskRecovered),
             // The remaining subjects are local: only the node itself knows their state.
-            _ if *member.name == *world.node => Some(self.local_state(topic, app)?.kind),
+            _ if *member.name == *world.node => self.local.state(topic, app),
             _ => None,
         }
     }
