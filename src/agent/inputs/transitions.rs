@@ -49,6 +49,8 @@ impl Transitions {
                 // Share the name, because most nodes have the same few apps.
                 let same = self.0.iter().find(|known| *known.app == *app).map(|known| known.app.clone());
                 let app = same.unwrap_or_else(|| app.into());
+                // The list lasts and seldom grows, so it gets no spare room.
+                self.0.reserve_exact(1);
                 self.0.insert(index, KnownState { node: node.clone(), app, state, is_restored: false });
                 return if state == AppState::Unknown { TagChange::Nothing } else { TagChange::Learned };
             }

@@ -24,6 +24,9 @@ pub const READ_WRITE: Interest = Interest::READABLE.add(Interest::WRITABLE);
 /// The size of the table: room for gossip connections, checks' connections, control clients and children.
 pub const SLOTS_MAX: usize = STREAMS_MAX + ATTEMPTS_MAX + CLIENTS_MAX + CHILDREN_MAX;
 
+/// The most entries for which the table keeps room after a burst, such as the probes of all sites of a dead server.
+const KEPT: usize = 8;
+
 /// A table of at most [`SLOTS_MAX`] entries. A closed index is not reused before [`Slots::release_closed`], so that an
 /// event for the old entry cannot reach a new one.
 pub struct Slots<T> {
@@ -74,6 +77,9 @@ impl<T> Slots<T> {
     pub fn release_closed(&mut self) {
         self.closed.clear();
         self.slots.truncate(self.slots.iter().rposition(Option::is_some).map_or(0, |last| last + 1));
+        if self.end() <= KEPT / 2 {
+            self.slots.shrink_to(KEPT);
+        }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (usize, &T)> {
@@ -125,6 +131,15 @@ mod tests {
             assert_eq!(index, n);
         }
         assert_eq!(slots.vacant(), None);
+    }
+
+    #[test]
+    fn memory_is_released_after_a_burst() {
+        let mut slots = Slots::<usize>::new();
+        (0..64).for_each(|index| slots.put(index, index));
+        assert!((1..64).all(|index| slots.close(index) == Some(index)));
+        slots.release_closed();
+        assert_eq!((slots.slots.capacity(), slots.get_mut(0)), (KEPT, Some(&mut 0)));
     }
 
     #[test]
