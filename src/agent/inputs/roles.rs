@@ -8,7 +8,7 @@ use crate::agent::logging::event_text;
 use crate::agent::{Agent, OwnApp};
 use crate::safety::hand_over::takes_writes;
 use crate::safety::ranking::backup::Copying;
-use crate::safety::role::{Role, RoleFacts};
+use crate::safety::role::RoleFacts;
 use crate::time::{Instant, earliest};
 
 /// The state of one alarm about an app, with its text for the operator.
@@ -26,7 +26,7 @@ impl Agent {
             let named = match own.policy.named_primary() {
                 Some(named) if own.has_role() => named,
                 _ => {
-                    own.role = Role::default();
+                    own.role.clear();
                     continue;
                 }
             };

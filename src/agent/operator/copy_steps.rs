@@ -129,7 +129,7 @@ impl Agent {
         control::Role {
             has_settled: self.rules.has_settled,
             stage: own.role.stage.into(),
-            named: saved.named.to_string(),
+            named: saved.named.clone(),
             primary: primary.map(|server| server.node.to_string()),
             has_writes: primary.is_some_and(takes_writes),
             is_called: saved.is_called,

@@ -32,7 +32,6 @@ const FIRST_TERM: u64 = 2;
 pub const PROMOTION_LEASE: Duration = Duration::from_secs(20);
 
 /// This server's role in one app: the primary, or a read-only standby.
-#[derive(Default)]
 pub struct Role {
     /// This server's term, while it considers itself the primary.
     pub term: Option<u64>,
@@ -54,7 +53,25 @@ pub struct Role {
     inspection_until: Option<Instant>,
 }
 
+impl Default for Role {
+    fn default() -> Self {
+        Self::NONE
+    }
+}
+
 impl Role {
+    /// A server that has had no role.
+    pub const NONE: Self = Self {
+        term: None,
+        saved: SavedRole::NONE,
+        stage: Stage::Ready,
+        freezes: 0,
+        promoting_until: None,
+        wait: StandbyWait::NONE,
+        next_tick: Instant::ZERO,
+        inspection_until: None,
+    };
+
     pub fn restore(term: Option<u64>, saved: Option<SavedRole>) -> Self {
         // Version 0.8 has saved only the term.
         let saved = saved.unwrap_or(SavedRole { term: term.unwrap_or(0), ..SavedRole::default() });

@@ -81,7 +81,7 @@ impl Role {
         let stage = if has_heard_all { None } else { self.wait.update(facts) };
         if stage.is_none() {
             self.saved.is_waiting = false;
-            self.wait = StandbyWait::default();
+            self.wait = StandbyWait::NONE;
         }
         stage
     }

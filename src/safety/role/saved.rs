@@ -14,12 +14,12 @@ objects! {
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct SavedRole {
         /// The primary that the configuration named in the last pass. A change is noticed by comparing with it.
-        pub named: Box<str>,
+        pub named: String,
         /// The configuration has changed to name this server as the primary, and the promotion is still to come.
         pub is_called: bool,
         /// Set on a primary whose configuration has changed to name another server as the primary: that server's name.
         /// Otherwise it is empty. The primary announces it in a tag, and the named server then counts as called.
-        pub successor: Box<str>,
+        pub successor: String,
         /// The term of the primary that this server's data is from, or 0.
         pub term: u64,
         /// How new the data is within that term. The primary counts this number up.
@@ -35,6 +35,22 @@ objects! {
         /// On the primary: whether its data is still there.
         pub data_check: DataCheck,
     }
+}
+
+impl SavedRole {
+    /// The default, as a constant.
+    pub(super) const NONE: Self = Self {
+        named: String::new(),
+        is_called: false,
+        successor: String::new(),
+        term: 0,
+        serial: 0,
+        copied_at: 0,
+        served: Vec::new(),
+        is_waiting: false,
+        is_proven: false,
+        data_check: DataCheck::Intact,
+    };
 }
 
 packed! {

@@ -93,6 +93,6 @@ impl Role {
         self.saved.served.clear();
         self.saved.is_waiting = false;
         self.saved.data_check = DataCheck::Intact;
-        self.wait = StandbyWait::default();
+        self.wait = StandbyWait::NONE;
     }
 }

@@ -23,7 +23,6 @@ const TRIALS_APART: Duration = Duration::from_secs(15 * 60);
 const UNCONTESTED_FOR: Duration = Duration::from_secs(90);
 
 /// The state of the primary's wait.
-#[derive(Default)]
 pub struct StandbyWait {
     /// When the next trial is due. It is `None` until the first update.
     trial_at: Option<Instant>,
@@ -47,6 +46,9 @@ pub enum NameStatus {
 }
 
 impl StandbyWait {
+    /// A wait that has not begun.
+    pub const NONE: Self = Self { trial_at: None, has_tried: false, last_answer: None, taken_at: None };
+
     /// Records what a DNS lookup of the site's name has shown.
     pub fn handle_look_up(&mut self, now: Instant, status: NameStatus) {
         self.last_answer = Some(status);

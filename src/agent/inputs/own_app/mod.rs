@@ -4,6 +4,7 @@
 //! announces for the app, and `checks.rs` connects the app's checks to the driver.
 
 mod checks;
+mod role;
 mod state;
 
 use core::net::IpAddr;
@@ -25,8 +26,8 @@ use crate::safety::copies::OwnCopy;
 use crate::safety::ranking::Memory;
 use crate::safety::ranking::standing::Standing;
 use crate::safety::ranking::steadiness::LastFailure;
-use crate::safety::role::Role;
 use crate::time::Instant;
+use role::OwnRole;
 
 /// One app of the configuration. It also exists on a node that does not serve the app.
 pub struct OwnApp {
@@ -68,7 +69,7 @@ pub struct OwnApp {
 
     // The primary and its standbys.
     /// This server's role, if the app has a primary and read-only standbys.
-    pub role: Role,
+    pub role: OwnRole,
     /// The state of the data that this server copies from the primary while it is a standby.
     pub data_copy: OwnDataCopy,
     /// Whether this server, as a read-only standby, has refused the test write.
@@ -131,7 +132,7 @@ impl OwnApp {
             history: AppHistory::default(),
             hand_over: OwnHandOver::default(),
             standby: OwnStandby::default(),
-            role: Role::default(),
+            role: OwnRole::default(),
             data_copy: OwnDataCopy::default(),
             vacancy: VacancyAlarm::default(),
         }

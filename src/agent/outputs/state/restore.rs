@@ -107,7 +107,7 @@ fn restore_app(now: Instant, own: &mut OwnApp, saved: &Saved) {
     let lead = entry_of(&saved.leads, app).copied();
 
     own.last_failure.0 = last_failure.and_then(|number| number.try_into().ok());
-    own.role = Role::restore(term, role);
+    *own.role = Role::restore(term, role);
     if let Some(copy) = copy {
         own.site_version = OwnCopy::restore(copy);
         own.site_version.known_lead = lead;
