@@ -50,7 +50,7 @@ fn membership_config() -> membership::Config {
 fn mail() -> delivery::Config {
     delivery::Config {
         name: "mail".into(),
-        run: vec!["/bin/mail".into()],
+        run: ["/bin/mail".into()].into(),
         mode: Mode::Event,
         apps: vec!["web".into()],
         place: Place::All,

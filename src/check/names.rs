@@ -37,7 +37,7 @@ impl Config {
 #[derive(Default)]
 pub struct Names {
     all: Vec<TestedName>,
-    running: Option<RunningTest>,
+    running: Option<Box<RunningTest>>,
     /// The hash of the certificate that the site's check has seen last.
     certificate_hash: u32,
     /// The expiry of the certificate that the site's check has seen last.
@@ -111,14 +111,14 @@ impl Names {
         let round = ROUND_MAX.min(TEST_EVERY * self.all.len().saturating_sub(1) as u32);
         let next = self.all.iter_mut().filter(|name| name.due <= now).min_by_key(|name| name.due)?;
         next.due = now + round.max(TEST_EVERY);
-        self.running = Some(RunningTest { name: next.name.clone(), kill_at: now + 2 * TIMEOUT });
+        self.running = Some(Box::new(RunningTest { name: next.name.clone(), kill_at: now + 2 * TIMEOUT }));
         Some(handshake(request, &next.name))
     }
 
     /// Records the outcome of the running test.
     pub fn handle_result(&mut self, now: Instant, outcome: &Outcome) {
-        let Some(RunningTest { name: tested, .. }) = self.running.take() else { return };
-        let Some(name) = self.all.iter_mut().find(|name| name.name == tested) else { return };
+        let Some(test) = self.running.take() else { return };
+        let Some(name) = self.all.iter_mut().find(|name| name.name == test.name) else { return };
 
         // A certificate that expires soon fails the test. The exception is the certificate that the site's check sees
         // too, because its expiry is reported elsewhere.

@@ -20,9 +20,9 @@ impl Delivery {
 
             let mut handler = kept.unwrap_or_else(|| Handler::new(&self.me, config, now));
             handler.reconfigure(&self.me, config, now);
-            // Neighbouring handlers often have nearly the same variables. Sharing the strings saves memory.
+            // Neighbouring handlers often have the same program and nearly the same variables. Sharing the strings saves memory.
             if let Some(previous) = self.handlers.last() {
-                handler.config.share_env(&previous.config);
+                handler.config.share_with(&previous.config);
             }
             self.handlers.push(handler);
         }

@@ -35,7 +35,7 @@ fn ip(last: u8) -> IpAddr {
 fn config(mode: Mode, place: Place) -> Config {
     Config {
         name: "dns".into(),
-        run: vec!["/bin/dns".into()],
+        run: ["/bin/dns".into()].into(),
         mode,
         apps: vec!["web".into()],
         place,

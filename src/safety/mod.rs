@@ -57,7 +57,7 @@ pub struct AppPolicy {
     pub outside: Option<outside::Outside>,
     /// The settings of the backup rule, which publishes at most `publish_max` servers and keeps the rest as *backups*.
     /// With `None`, there is no such limit.
-    pub backup: Option<ranking::backup::Backup>,
+    pub backup: Option<Box<ranking::backup::Backup>>,
 }
 
 impl AppPolicy {

@@ -134,7 +134,7 @@ fn member_and_app_state_decide_each_address() {
 #[test]
 fn an_address_of_a_running_member_is_judged_by_that_member_alone() {
     let mut renamed = instance(2, State::Alive, AppState::Up);
-    renamed.addrs = vec![ip(1)];
+    renamed.addrs = [ip(1)].into();
     let gone = instance(1, State::Dead, AppState::Up);
     let decision = decide(&[gone.clone(), renamed.clone()], Some(&set(&[1])), &keep_one());
     assert_eq!(decision.desired, Some([Address { addr: ip(1), node: "n2".into() }].into()));
@@ -289,7 +289,10 @@ fn with_an_ipv6_only_server(apps: [AppState; 3], policy: &AppPolicy, published: 
     let addr =
         |last: u8| if last < 10 { ip(last) } else { [0x2001, 0xdb8, 0, 0, 0, 0, 0, last.into()].into() };
     let addrs = [vec![addr(1), addr(11)], vec![addr(2), addr(12)], vec![addr(13)]];
-    let of = |((node, app), addrs)| Instance { addrs, ..instance(node, State::Alive, app) };
+    let of = |((node, app), addrs)| Instance {
+        addrs: Vec::into_boxed_slice(addrs),
+        ..instance(node, State::Alive, app)
+    };
     let instances: Vec<Instance> = (1..).zip(apps).zip(addrs).map(of).collect();
     let address = |&last: &u8| Address { addr: addr(last), node: format!("n{}", last % 10).into() };
     let published: Option<Vec<Address>> = published.map(|set| set.iter().map(address).collect());
@@ -309,7 +312,7 @@ fn the_last_ipv4_addresses_stay_beside_a_server_with_only_ipv6() {
     assert_eq!(keep([Maint, Down, Up], all), [2, 13]);
     assert_eq!(keep([Maint, Maint, Up], all), [13]);
 
-    let backup = Some(backup_of_one());
+    let backup = Some(backup_of_one().into());
     for policy in [policy(MinUp::Count(1), AllDown::Empty), AppPolicy { backup, ..keep_one() }] {
         assert_eq!(with_an_ipv6_only_server([Down, Down, Up], &policy, all), [13], "{policy:?}");
     }
@@ -321,8 +324,10 @@ fn backup_of_one() -> crate::safety::ranking::backup::Backup {
 
 #[test]
 fn the_last_ipv6_address_goes_while_a_server_with_ipv4_is_up() {
-    let six =
-        Instance { addrs: vec!["2001:db8::2".parse().unwrap()], ..instance(2, State::Alive, AppState::Down) };
+    let six = Instance {
+        addrs: ["2001:db8::2".parse().unwrap()].into(),
+        ..instance(2, State::Alive, AppState::Down)
+    };
     let published = addresses::union(&set(&[1]), &six.addresses().collect::<Vec<_>>());
     let instances = [instance(1, State::Alive, AppState::Up), six];
     assert_eq!(decide(&instances, Some(&published), &keep_one()).desired, Some(set(&[1])));

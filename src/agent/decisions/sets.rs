@@ -36,17 +36,17 @@ impl Inputs<'_> {
             other_file: self.member_with_other_file(own),
 
             // What a handler needs to make this server refuse visitors.
-            substitutes: self.fence(own, &ranked).substitutes(),
-            serving_ports: serving_ports(own),
+            substitutes: self.fence(own, &ranked).substitutes().into(),
+            serving_ports: serving_ports(own).into(),
 
             // The result of the ranking.
-            holds: self.servers_held_out(own, &ranked),
+            holds: self.servers_held_out(own, &ranked).into(),
             instances: ranked.servers,
             site: ranked.site,
             need: ranked.need,
             overall: ranked.overall,
             // The decisions of those jobs that differ from `overall`, the decision for the whole app.
-            differing: ranked.differing,
+            differing: ranked.differing.into(),
             primary: own.memory.primary.clone(),
 
             // Explanations of the local instance's state.

@@ -135,7 +135,7 @@ fn read_app(
         min_up: policy::min_up(report, &section),
         all_down: policy::all_down(report, &section),
         outside: policy::outside(report, &section, may_verify),
-        backup: if context.is_first_reading { backups::read(report, &section) } else { None },
+        backup: if context.is_first_reading { backups::read(report, &section).map(Box::new) } else { None },
         verify: verify.map(Into::into),
         hold_up,
     };

@@ -69,7 +69,7 @@ fn read_handler(
     let mut config = Config {
         name: name.into(),
         parallel: section.field(&handler::PARALLEL).get_or(report, default_parallel(&run) as u64) as u8,
-        run,
+        run: run.into(),
         mode,
         apps: app_names::read(report, section, apps, mode),
         place,

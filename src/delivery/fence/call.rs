@@ -40,7 +40,7 @@ impl FenceCall<'_> {
         // The firewall rule must not block gossip, nor the ports at which this node's other apps still serve.
         let others = world.apps.iter().filter(|app| !config.has_app(&app.name));
         let gossip = world.member(world.node).map_or(0, |own| own.addr.port());
-        set_ports(&mut run, gossip, others.flat_map(|app| app.serving_ports.clone()).collect());
+        set_ports(&mut run, gossip, others.flat_map(|app| app.serving_ports.to_vec()).collect());
         run
     }
 }

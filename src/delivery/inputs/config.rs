@@ -15,7 +15,7 @@ use crate::safety::addresses::Addresses;
 pub struct Config {
     pub name: Box<str>,
     /// The program and its arguments.
-    pub run: Vec<Box<str>>,
+    pub run: Rc<[Box<str>]>,
     pub mode: Mode,
     /// The handler's apps, sorted.
     pub apps: Vec<Box<str>>,
@@ -86,7 +86,7 @@ impl Config {
     /// write somewhere else, such as to another DNS name.
     pub fn settings_hash(&self) -> u32 {
         let mut hash = Fnv::start();
-        for part in &self.run {
+        for part in self.run.iter() {
             hash.field(part.as_bytes());
         }
         for (name, value) in self.env.iter().filter(|(name, _)| !self.secrets.contains(name)) {
@@ -119,9 +119,12 @@ impl Config {
         self.env.iter().map(|(name, value)| ((**name).into(), (**value).into())).collect()
     }
 
-    /// Saves memory by sharing the strings of `env` that `other` has too. The handlers of many sites often differ in
-    /// only one value.
-    pub fn share_env(&mut self, other: &Self) {
+    /// Saves memory by sharing `run` and the strings of `env` that `other` has too. The handlers of many sites often
+    /// differ in only one value.
+    pub fn share_with(&mut self, other: &Self) {
+        if self.run == other.run {
+            self.run = other.run.clone();
+        }
         for ((name, value), (its_name, its_value)) in self.env.iter_mut().zip(&other.env) {
             for (text, its) in [(name, its_name), (value, its_value)] {
                 if text == its {

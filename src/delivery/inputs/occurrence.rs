@@ -79,7 +79,7 @@ impl Occurrence {
     /// Creates an event about `member`, without an outage.
     pub fn new(kind: EventKind, member: &Member, app: Option<&str>) -> Self {
         let instance = app.and_then(|app| Instance::announced(app, member));
-        let addrs = instance.map_or_else(|| view::published_by(member), |instance| instance.addrs);
+        let addrs = instance.map_or_else(|| view::published_by(member), |instance| instance.addrs.into());
         Self { incarnation: member.incarnation, ..Self::about(kind, member.name.clone(), app, addrs) }
     }
 

@@ -55,7 +55,7 @@ pub struct AppDecision {
     /// How much the site needs this server.
     pub need: Need,
     /// The servers that a hold keeps out of DNS after their node was away. Only reports read this.
-    pub holds: Vec<(Rc<str>, HeldOut)>,
+    pub holds: Box<[(Rc<str>, HeldOut)]>,
     /// Set while this node's own checks of the app have no result. No job of the app runs here until they do.
     pub awaits_checks: bool,
     /// A running member whose configuration should have this app, but lacks it.
@@ -64,7 +64,7 @@ pub struct AppDecision {
     pub has_jobs: bool,
     /// The decisions that differ from `overall`, by handler. They can differ because a decision depends on what the
     /// handler has published so far.
-    pub differing: Vec<(Box<str>, Decision)>,
+    pub differing: Box<[(Box<str>, Decision)]>,
     /// All handlers' decisions together, for `status` and the log.
     pub overall: Decision,
     /// The addresses that the app's handlers may have published, if that is known.
@@ -86,10 +86,10 @@ pub struct AppDecision {
     pub has_copy_ages: bool,
     /// The addresses that can take this server's visitors while its door should be closed. If there are none, this
     /// server must not refuse visitors.
-    pub substitutes: Vec<Address>,
+    pub substitutes: Box<[Address]>,
     /// The app's ports on this node, which another app's `fence` handler must leave open. It is empty if the app is
     /// down here because it answers with errors.
-    pub serving_ports: Vec<u16>,
+    pub serving_ports: Box<[u16]>,
 }
 
 /// The last probe of a failed member's public endpoint.

@@ -14,7 +14,7 @@ const MANUAL_MAX: Duration = Duration::from_secs(600);
 
 /// The `picored sync` that is in effect for a job, if there is one.
 #[derive(Default)]
-pub struct ManualSync(Option<SyncCommand>);
+pub struct ManualSync(Option<Box<SyncCommand>>);
 
 struct SyncCommand {
     /// When the command lapses.
@@ -33,7 +33,8 @@ impl Job {
             return;
         }
         let force = force || self.is_forced(now);
-        self.manual = ManualSync(Some(SyncCommand { until: now + MANUAL_MAX, force, has_started: false }));
+        let command = SyncCommand { until: now + MANUAL_MAX, force, has_started: false };
+        self.manual = ManualSync(Some(Box::new(command)));
         self.state.retry.retry_at = None;
         self.state.retry.paused_until = None;
     }

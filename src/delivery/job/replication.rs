@@ -4,6 +4,8 @@
 //! shows a run that par1 does not know, par1 notes that run as *missing*, fetches fra1's record and merges it into its
 //! own. An address is *doubtful* if it is unknown whether a run has changed it. The next run adds or removes it again.
 
+use std::rc::Rc;
+
 use super::Job;
 use crate::delivery::inputs::config::{Config, Mode};
 use crate::delivery::inputs::occurrence::one_line;
@@ -98,8 +100,11 @@ impl Job {
     pub(in crate::delivery) fn handle_said(&mut self, said: &Said) {
         let is_newer = self.said.as_ref().is_none_or(|own| own.number < said.number);
         if is_newer && self.replica.is_plausible(said.number) {
-            let (node, text, changed) = (one_line(&said.node), one_line(&said.text), one_line(&said.changed));
-            self.said = Some(Said { node, text, changed, ..*said });
+            let text: Rc<str> = (*one_line(&said.text)).into();
+            // After a change the two lines are equal, and then share their memory.
+            let changed =
+                if said.changed == said.text { text.clone() } else { (*one_line(&said.changed)).into() };
+            self.said = Some(Said { node: one_line(&said.node), text, changed, ..*said });
         }
     }
 

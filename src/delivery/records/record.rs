@@ -57,9 +57,9 @@ objects! {
         /// Whether the run has succeeded.
         pub ok: bool,
         /// The line.
-        pub text: Box<str>,
+        pub text: Rc<str>,
         /// The last line of the last successful run that had something to change.
-        pub changed: Box<str>,
+        pub changed: Rc<str>,
     }
 }
 

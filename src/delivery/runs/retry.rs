@@ -67,7 +67,7 @@ pub struct RetryState {
     pub retry_at: Option<Instant>,
     /// Until when other nodes go first.
     pub paused_until: Option<Instant>,
-    postponed: Option<Postponement>,
+    postponed: Option<Box<Postponement>>,
     /// The work that failed last has been done since, by another node.
     is_overtaken: bool,
     /// The handler has exited with a fatal code, and does not run here until a reload.
@@ -108,7 +108,8 @@ impl RetryState {
     /// Plans the next attempt after `wait`. Returns false if the runs would then have been postponed for too long in
     /// total. The run then counts as failed.
     pub fn postpone(&mut self, now: Instant, wait: Duration, removes: bool) -> bool {
-        let since = self.postponed.get_or_insert(Postponement { since: now, removes }).since;
+        let since =
+            self.postponed.get_or_insert_with(|| Box::new(Postponement { since: now, removes })).since;
         let is_granted = now + wait <= since + if removes { REMOVAL_POSTPONED_MAX } else { POSTPONED_MAX };
         if is_granted {
             self.retry_at = Some(now + wait);
@@ -124,7 +125,7 @@ impl RetryState {
     /// Called when the next run would remove an address. If a run without a removal was postponed, its wait is cancelled.
     /// The handler may have kept part of its provider's rate limit for removals, so this run may well succeed.
     pub fn handle_removal(&mut self) {
-        if self.postponed.is_some_and(|postponed| !postponed.removes) {
+        if self.postponed.as_ref().is_some_and(|postponed| !postponed.removes) {
             self.postponed = None;
             self.retry_at = None;
         }

@@ -134,7 +134,7 @@ fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Op
     }
 
     let app = if kind.is_about_app() { app } else { None };
-    let of_instance = app.and_then(|app| app.instance(node)).map(|instance| instance.addrs.clone());
+    let of_instance = app.and_then(|app| app.instance(node)).map(|instance| instance.addrs.to_vec());
     let addrs = of_instance.or(member.map(view::published_by)).unwrap_or_default();
     Occurrence::about(kind, node.into(), app.map(|app| &*app.name), addrs)
 }

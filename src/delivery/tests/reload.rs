@@ -12,7 +12,7 @@ fn reload(scene: &mut Scene, config: Config) {
 fn a_reload_starts_nothing_and_keeps_records_and_what_is_published() {
     let mut scene = Scene::new(sync_one()).settled();
     let before = scene.delivery.saved();
-    for config in [sync_one(), Config { run: vec!["/bin/other".into()], timeout: secs(9), ..sync_one() }] {
+    for config in [sync_one(), Config { run: ["/bin/other".into()].into(), timeout: secs(9), ..sync_one() }] {
         reload(&mut scene, config);
         scene.run_for(secs(60));
         assert_eq!(scene.runs(), []);

@@ -54,7 +54,7 @@ impl OwnCopy {
         if Some(lead) > self.known_lead {
             // If the lead grows several times in quick succession, keep the one from before the first of those changes.
             let earlier = self.lead_before(now).or(self.known_lead).unwrap_or_default();
-            self.earlier_lead = Some(EarlierLead { lead: earlier, replaced_at: now });
+            self.earlier_lead = Some(Box::new(EarlierLead { lead: earlier, replaced_at: now }));
             self.known_lead = Some(lead);
         }
     }
@@ -62,7 +62,7 @@ impl OwnCopy {
     /// The lead that this server knew before, if it has heard of a greater one within [`LEARNING_TIME`]. A server may
     /// hear of a release just before it hears that it was away. This lead lets it still count that release as missed.
     pub(super) fn lead_before(&self, now: Instant) -> Option<Lead> {
-        let earlier = self.earlier_lead?;
+        let earlier = self.earlier_lead.as_deref()?;
         if now.since(earlier.replaced_at) < LEARNING_TIME { Some(earlier.lead) } else { None }
     }
 }

@@ -43,7 +43,7 @@ pub struct OwnCopy {
     /// while the copy is current.
     pub known_lead: Option<Lead>,
     /// The lead before `known_lead`. It is kept because a server may hear of a release before it hears that it was away.
-    earlier_lead: Option<EarlierLead>,
+    earlier_lead: Option<Box<EarlierLead>>,
     /// The last time in which this server may have missed a release.
     absence: Option<Absence>,
     /// When a copy that differs becomes overdue. See [`DIFFERENCE_MAX`].

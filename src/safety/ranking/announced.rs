@@ -106,7 +106,7 @@ impl Instance {
             since: member.since,
             absences: member.absences,
             last_failure: None,
-            addrs,
+            addrs: addrs.into(),
             old_address: None,
             report: SelfReport::default(),
             stage: Stage::Ready,

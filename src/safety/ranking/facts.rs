@@ -65,7 +65,7 @@ impl Ranking<'_> {
             announced.untried = Some(Untried::TagsMissing);
         }
         let probed = (self.probed)(&announced);
-        let tagged = core::mem::take(&mut announced.addrs);
+        let tagged = core::mem::take(&mut announced.addrs).into_vec();
         let addrs = self.addresses_of(&announced, tagged, probed);
         let is_published = match &self.published {
             Some(set) => addrs.iter().any(|&addr| contains(set, addr)),
@@ -74,7 +74,7 @@ impl Ranking<'_> {
         };
 
         Instance {
-            addrs,
+            addrs: addrs.into(),
             is_published,
             absences: self.absences_of(&announced),
             is_behind: newest != Version::default() && self.version_of(&announced).is_behind(newest),

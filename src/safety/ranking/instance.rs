@@ -45,7 +45,7 @@ pub struct Instance {
     pub last_failure: Option<u32>,
     /// The sorted addresses to publish. They come from the app's tag `p.APP`, or else from the node's tag `p`. Without
     /// either, this is the gossip address.
-    pub addrs: Vec<IpAddr>,
+    pub addrs: Box<[IpAddr]>,
     /// The address that a failed server with several addresses seems to have left; see [`crate::view::new_address`]. It
     /// is rare, so it is boxed.
     pub old_address: Option<Box<IpAddr>>,

@@ -139,7 +139,6 @@ impl Ranking<'_> {
         let mut differing = self.decide_jobs(&servers, jobs, memory);
         let mut overall = self.overall(&servers, memory, &differing);
         differing.retain(|(_, decision)| *decision != overall);
-        differing.shrink_to_fit();
         // The decision must be made again when one of the timers in `memory` ends.
         let drop_at = memory.drop_is_intended_at.filter(|at| *at > self.now);
         overall.until = earliest([overall.until, drop_at, memory.outage.deadline()]);

@@ -7,7 +7,7 @@ use AppState::{Down, Unknown, Up};
 
 fn at_most(publish_max: usize, prefer: &[&str]) -> AppPolicy {
     let prefer = prefer.iter().map(|&name| name.into()).collect();
-    AppPolicy { backup: Some(Backup::new(publish_max, prefer)), ..keep_one() }
+    AppPolicy { backup: Some(Backup::new(publish_max, prefer).into()), ..keep_one() }
 }
 
 fn alive(states: &[AppState]) -> Vec<Instance> {
@@ -48,7 +48,7 @@ fn below_min_up_the_limit_holds_and_a_good_server_comes_first() {
 #[test]
 fn a_published_server_keeps_its_place_with_a_new_address() {
     let mut instances = alive(&[Up; 2]);
-    instances[1].addrs = vec![ip(20)];
+    instances[1].addrs = [ip(20)].into();
     let desired = decide(&instances, Some(&set(&[2])), &at_most(1, &[])).desired;
     assert_eq!(desired, Some([Address { addr: ip(20), node: "n2".into() }].into()));
 }
@@ -66,7 +66,7 @@ fn a_returned_server_waits_only_while_another_one_holds_the_place() {
 #[test]
 fn a_server_counts_once_however_many_addresses_it_has() {
     let mut instances = alive(&[Up; 3]);
-    instances[1].addrs.push(ip(20));
+    instances[1].addrs = [&*instances[1].addrs, &[ip(20)]].concat().into();
     let decision = decide(&instances, None, &at_most(2, &["n2", "n3"]));
     let addrs: Vec<IpAddr> = decision.desired.expect("a set").iter().map(|it| it.addr).collect();
     assert_eq!(addrs, [ip(2), ip(3), ip(20)]);

@@ -195,7 +195,7 @@ fn a_set_can_be_decided_while_an_instance_has_no_check_result() {
 
 #[test]
 fn the_old_address_of_a_moved_member_is_removed() {
-    let moved = Instance { addrs: vec![ip(7)], ..up(2) };
+    let moved = Instance { addrs: [ip(7)].into(), ..up(2) };
     let found = decision(&[up(1), moved], &[1, 2], &keep_one(), Probe::Failed);
     let addrs: Vec<IpAddr> = found.desired.expect("a set").iter().map(|a| a.addr).collect();
     assert_eq!(addrs, [ip(1), ip(7)]);
@@ -276,7 +276,7 @@ fn any_instance(node: u8) -> impl Strategy<Value = (Instance, Probe)> {
             let mut made = Instance { since: at(since), ..instance(node, member, app) };
             made.absences.returned = returned.map(at);
             made.withdrawn_by = (withdrawn && since < 85).then(|| "n9".into());
-            made.addrs.extend(shared.then(|| ip(20)));
+            made.addrs = made.addrs.iter().copied().chain(shared.then(|| ip(20))).collect();
             (made, tried)
         },
     )

@@ -46,7 +46,7 @@ fn node() -> Node {
 
 fn with_primary() -> Node {
     let mut node = node();
-    node.policy.backup = Some(Backup::new(1, vec!["n1".into()]));
+    node.policy.backup = Some(Backup::new(1, vec!["n1".into()]).into());
     node
 }
 

@@ -68,7 +68,7 @@ fn a_server_is_needed_unless_another_is_well_or_may_be() {
 #[test]
 fn a_server_with_only_ipv6_cannot_replace_one_with_ipv4() {
     let mut all = servers("up up");
-    all[1].addrs = vec!["2001:db8::2".parse().unwrap()];
+    all[1].addrs = ["2001:db8::2".parse().unwrap()].into();
     assert!(!can_do_without(&all[0], &all, &keep_one(), &Instance::is_good));
     assert!(can_do_without(&all[1], &all, &keep_one(), &Instance::is_good));
 }

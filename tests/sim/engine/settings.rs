@@ -402,7 +402,7 @@ impl Settings {
                 verify: self.verify.then_some(verify.into()),
                 hold_up: secs(15),
                 outside: self.outside.filter(|_| self.verify),
-                backup: self.backup.clone(),
+                backup: self.backup.clone().map(Box::new),
             },
             publish: Vec::new(),
         }
@@ -414,7 +414,7 @@ impl Settings {
         apps.sort_unstable();
         delivery::Config {
             name: "dns".into(),
-            run: vec!["/etc/picored/handlers/nsupdate".into()],
+            run: ["/etc/picored/handlers/nsupdate".into()].into(),
             mode: Mode::Sync,
             apps,
             place: Place::One,

@@ -60,7 +60,7 @@ fn init(refuse: bool) -> String {
 /// The simulator runs no programs, so their names and variables do not matter.
 fn without_programs(handlers: Vec<Config>) -> Vec<Config> {
     let bare = |handler| Config {
-        run: Vec::new(),
+        run: [].into(),
         env: Vec::new(),
         own_env: Vec::new(),
         secrets: Vec::new(),

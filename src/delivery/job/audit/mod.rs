@@ -28,7 +28,7 @@ const RUNS_MAX: u32 = 8;
 pub struct Audit {
     last_question: LastQuestion,
     /// Set while the answers differ from the published set.
-    difference: Option<Difference>,
+    difference: Option<Box<Difference>>,
     /// What the name servers answer, once their difference counts as a fault.
     pub fault: Option<Box<str>>,
     /// A description of the DNS records that no handler updates, and that therefore get no failover.
@@ -108,7 +108,8 @@ impl Audit {
             }
             Some(_) if self.last_question.is_repeated => {}
             Some(description) => {
-                let difference = self.difference.get_or_insert(Difference { since: now, runs: 0 });
+                let difference =
+                    self.difference.get_or_insert_with(|| Box::new(Difference { since: now, runs: 0 }));
                 difference.runs += 1;
                 if difference.is_fault(now, finding.patience_secs) {
                     self.fault = Some(one_line(description));

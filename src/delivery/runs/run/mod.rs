@@ -46,7 +46,13 @@ impl Run {
             !name.starts_with("PICORED_") && variables.iter().all(|(other, _)| other != name)
         });
         env.extend(variables);
-        Self { handler: config.name.clone(), argv: config.run.clone(), env, stdin, user: config.user.clone() }
+        Self {
+            handler: config.name.clone(),
+            argv: config.run.to_vec(),
+            env,
+            stdin,
+            user: config.user.clone(),
+        }
     }
 
     /// Sets a variable, replacing any of the same name.

@@ -69,7 +69,7 @@ fn app_lines(app: &check::Config, policy: &AppPolicy) -> String {
 
     let mut out = format!("  app       {}: {checks}\n", app.name);
     // At most `publish_max` servers are published at a time, and `prefer` lists the ones that come first.
-    if let Some(Backup { publish_max, prefer, .. }) = &policy.backup {
+    if let Some(Backup { publish_max, prefer, .. }) = policy.backup.as_deref() {
         let order = if prefer.is_empty() { "none".into() } else { prefer.join(", ") };
         out += &format!("            publishes at most {publish_max}; preferred: {order}\n");
     }
