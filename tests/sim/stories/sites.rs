@@ -175,3 +175,19 @@ fn an_old_node_that_has_left_still_finds_its_apps_in_the_metadata() {
         assert!(picored::wire::serf::tags(meta).any(|(its, _)| its == name), "{name}");
     }
 }
+
+/// `make many` limits the real memory, which also has the allocator's overhead and the driver's part.
+#[test]
+fn a_site_takes_little_heap() {
+    const SITE_BYTES_MAX: i64 = 6_400;
+    let heap = |sites| {
+        let mut world = cluster(first_seed(), 3, sites).settled();
+        world.crash("n2", Down::Machine);
+        world.run_for(mins(1));
+        let agent = world.node_mut("n1").agent.take();
+        -allocation_counter::measure(|| drop(agent)).bytes_current
+    };
+    let each = (heap(32) - heap(16)) / 16;
+    say(&format!("a site takes {each} bytes of heap"));
+    assert!((1..=SITE_BYTES_MAX).contains(&each), "{each} bytes");
+}
