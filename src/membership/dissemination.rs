@@ -72,28 +72,43 @@ impl Broadcasts {
         }
         self.next_id += 1;
         let data = [subject.as_bytes(), bytes].concat().into();
-        let new = Broadcast { data, subject_len: subject.len() as u32, hash, sent: 0, id: self.next_id };
+        self.insert(Broadcast { data, subject_len: subject.len() as u32, hash, sent: 0, id: self.next_id });
+    }
+
+    fn insert(&mut self, new: Broadcast) {
         let at = self.queue.partition_point(|b| order(b) > order(&new));
         self.queue.insert(at, new);
     }
 
-    /// Offers each message to `put`, which returns whether it had room. Drops messages that were sent `limit`
-    /// times.
-    pub fn take(&mut self, limit: u32, mut put: impl FnMut(&[u8]) -> bool) {
-        let mut has_sent_any = false;
-        for broadcast in self.queue.iter_mut().rev() {
-            if put(broadcast.bytes()) {
-                broadcast.sent += 1;
-                has_sent_any = true;
+    /// Fills the `room` bytes that are left in a packet. `put` adds one message, and returns the room that is left then.
+    /// So does this method. Messages that were sent `limit` times are dropped.
+    pub fn take(&mut self, limit: u32, mut room: usize, put: &mut dyn FnMut(&[u8]) -> usize) -> usize {
+        let mut taken = Vec::new();
+        // The messages before this index have not been looked at.
+        let mut end = self.queue.len();
+        while let Some(next) = self.queue[..end].last() {
+            if next.bytes().len() <= room {
+                room = put(next.bytes());
+                end -= 1;
+                taken.push(self.queue.remove(end));
+            } else {
+                // Skip the messages that were sent equally often, and are too long as well.
+                end = self.queue[..end].partition_point(|b| b.sent > next.sent || b.bytes().len() <= room);
             }
         }
-        if has_sent_any {
-            self.queue.retain(|b| b.sent < limit);
-            if self.queue.len() < self.queue.capacity() / 4 {
-                self.queue.shrink_to(2 * self.queue.len()); // release the memory after a burst
-            }
-            self.queue.sort_unstable_by_key(|b| Reverse(order(b)));
+        if taken.is_empty() {
+            return room;
         }
+
+        for mut broadcast in taken {
+            broadcast.sent += 1;
+            self.insert(broadcast);
+        }
+        self.queue.drain(..self.queue.partition_point(|b| b.sent >= limit));
+        if self.queue.len() < self.queue.capacity() / 4 {
+            self.queue.shrink_to(2 * self.queue.len()); // release the memory after a burst
+        }
+        room
     }
 
     /// Whether a message about `subject` is queued.
@@ -168,14 +183,11 @@ mod tests {
     }
 
     fn get(queue: &mut Broadcasts, limit: u32, overhead: usize, budget: usize) -> Vec<String> {
-        let (mut used, mut sent) = (0, Vec::new());
-        queue.take(limit, |bytes| {
-            let fits = used + overhead + bytes.len() <= budget;
-            if fits {
-                used += overhead + bytes.len();
-                sent.push(String::from_utf8_lossy(bytes).trim_end().to_owned());
-            }
-            fits
+        let (mut used, mut sent) = (overhead, Vec::new());
+        queue.take(limit, budget.saturating_sub(used), &mut |bytes| {
+            used += overhead + bytes.len();
+            sent.push(String::from_utf8_lossy(bytes).trim_end().to_owned());
+            budget.saturating_sub(used)
         });
         sent
     }

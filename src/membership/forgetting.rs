@@ -47,6 +47,7 @@ impl Membership {
         for join in &mut self.joins.targets {
             join.forget(addr);
         }
+        self.plan_attempts();
         // Drop the pings that ask whether it is back.
         self.enquiries.retain(|enquiry| *enquiry.node != *node);
         self.forget(|m| *m.name == *node);

@@ -29,7 +29,7 @@ impl Membership {
         self.outbox.last_gossip = now;
         let dead_time = self.config.timing.gossip_to_the_dead;
         let me = &self.config.node;
-        let targets = self.table.pick(&mut self.rng, self.config.timing.gossip_nodes, |m| {
+        let targets = self.table.pick(&mut self.rng, self.config.timing.gossip_nodes, &|m| {
             let has_said_goodbye = m.wire_state() == WireState::Left;
             // `is_current` means that the member is running, or has been gone for at most `dead_time`.
             m.name != *me && !has_said_goodbye && m.is_current(now, dead_time)
@@ -46,17 +46,15 @@ impl Membership {
         // How often each broadcast is sent before it is dropped.
         let limit = retransmit_limit(self.config.timing.retransmit_mult, self.estimated_members(now));
         let (builder, envelope) = (&mut self.outbox.builder, &self.envelope);
+        // The envelope is the label and the encryption, which take room in the packet too.
+        let room = builder.room(envelope);
         let mut put = |bytes: &[u8]| {
-            // The envelope is the label and the encryption, which take room in the packet too.
-            let fits = bytes.len() <= builder.room(envelope);
-            if fits {
-                builder.push(bytes);
-            }
-            fits
+            builder.push(bytes);
+            builder.room(envelope)
         };
-        self.outbox.broadcasts.take(limit, &mut put);
-        self.serf.broadcasts.take(limit, &mut put);
-        self.queries.take(limit, &mut put);
+        let room = self.outbox.broadcasts.take(limit, room, &mut put);
+        let room = self.serf.broadcasts.take(limit, room, &mut put);
+        self.queries.take(limit, room, &mut put);
     }
 
     /// Whether any broadcast is waiting.

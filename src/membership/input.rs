@@ -130,11 +130,11 @@ impl Membership {
         if gap <= limits::LATE {
             return;
         }
-        for member in self.table.members_mut() {
+        self.table.update_active(&mut |member| {
             if let Some(suspicion) = &mut member.suspicion {
                 suspicion.postpone(gap);
             }
-        }
+        });
         self.prober.handle_pause();
         self.enquiries.clear();
         // The *watches* are the deadtime rule's pings of suspects.
@@ -148,6 +148,7 @@ impl Membership {
             self.review_joins(now);
         }
         self.report_operator_pings();
+        self.table.review_active(now, self.config.timing.gossip_to_the_dead);
         // Schedule the next gossip, if there is any news.
         self.arm_gossip(now);
         self.deadline = self.earliest_deadline();
@@ -155,7 +156,8 @@ impl Membership {
 
     /// The earliest time at which any part has something to do.
     pub(super) fn earliest_deadline(&self) -> Option<Instant> {
-        self.members()
+        self.table
+            .active()
             .filter_map(Member::deadline)
             .chain(self.prober.deadlines())
             .chain(self.enquiries.iter().map(|enquiry| enquiry.deadline))

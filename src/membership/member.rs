@@ -211,6 +211,14 @@ impl Member {
         self.state.is_running() || now.since(self.since) <= dead_time
     }
 
+    /// Whether nothing is pending for the member: it has no suspicion, no missing long tags and no failed send, and it has
+    /// not gone within the last `dead_time`.
+    pub(super) fn is_quiet(&self, now: Instant, dead_time: Duration) -> bool {
+        let lacks_tags = self.long_tags.as_ref().is_some_and(|long| !long.has_arrived());
+        let has_just_gone = !self.state.is_running() && self.is_current(now, dead_time);
+        self.suspicion.is_none() && !lacks_tags && !self.unsendable && !has_just_gone
+    }
+
     /// Its state as memberlist would have it.
     pub(super) fn wire_state(&self) -> WireState {
         match self.state {

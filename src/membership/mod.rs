@@ -263,7 +263,15 @@ impl Membership {
     }
 
     fn running_peers(&self) -> impl Iterator<Item = &Member> {
-        self.members().filter(|m| m.state.is_running() && m.name != self.config.node)
+        self.members().filter(|member| self.is_running_peer(member))
+    }
+
+    fn is_running_peer(&self, member: &Member) -> bool {
+        member.state.is_running() && member.name != self.config.node
+    }
+
+    fn count_running_peers(&self) -> usize {
+        self.table.count_running() - usize::from(self.me().state.is_running())
     }
 
     fn has_running_peers(&self) -> bool {

@@ -158,8 +158,11 @@ impl Membership {
 
     /// Records whether the last datagram to `to` could be sent.
     pub(super) fn note_sent(&mut self, to: SocketAddr, sent: bool) {
-        for member in self.table.members_mut().iter_mut().filter(|m| m.addr == to) {
-            member.unsendable = !sent;
+        if sent {
+            // An unsendable member is always active.
+            self.table.update_active(&mut |member| member.unsendable &= member.addr != to);
+        } else {
+            self.table.members_mut().iter_mut().for_each(|member| member.unsendable |= member.addr == to);
         }
     }
 

@@ -148,7 +148,7 @@ impl Membership {
         let count = (self.members().len() / 2).max(RELAYS_MIN);
         let picked = self
             .table
-            .pick(&mut self.rng, count, |m| m.state == State::Alive && m.name != *me && sends_nacks(m));
+            .pick(&mut self.rng, count, &|m| m.state == State::Alive && m.name != *me && sends_nacks(m));
         for (name, to) in picked.iter().map(|relay| (relay.name.clone(), relay.addr)).collect::<Vec<_>>() {
             // A relay keeps its sequence number over all rounds.
             let known = relays.iter().find(|relay| relay.node == name).map(|relay| relay.seq);

@@ -2,6 +2,8 @@
 //!
 //! The clock is this thread's CPU time. Other load still changes the processor's speed from moment to moment, so each
 //! round measures both sizes back to back, for about equally long, and the median of the rounds counts.
+//!
+//! The work for a packet or a timeout must not grow at all. Those tests count allocated bytes and connections.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -9,7 +11,7 @@ use std::time::Duration;
 
 use picored::agent::Agent;
 use picored::config::Config;
-use picored::membership::{Membership, StreamEvent};
+use picored::membership::{Action, Membership, StreamEvent};
 use picored::rng::Seed;
 use picored::time::Instant;
 use picored::wire::packet::Envelope;
@@ -181,6 +183,57 @@ fn a_change_takes_linear_time() {
             }
         }
     });
+}
+
+/// Method: a member changes its tags, and the node gossips that to a few others at the next timeout.
+#[test]
+fn passing_a_change_on_allocates_no_more_in_a_larger_cluster() {
+    let allocated = |count| {
+        let mut node = node(count);
+        exchange(&mut node, &table(count));
+        let (vsn, meta) = (&[1, 5, 2, 2, 5, 5], &[0xFF, 0x80]);
+        let alive = Alive { node: "server0", addr: &[127, 1, 0, 1], port: 7946, incarnation: 2, meta, vsn };
+        let (mut packet, mut out) = (Message::Alive(alive).to_bytes(), Vec::new());
+        let now = NOW + Duration::from_secs(1);
+
+        let spent = allocation_counter::measure(|| {
+            node.handle_packet(now, from(), &mut packet);
+            node.handle_timeout(now);
+            while node.poll_transmit(now, &mut out).is_some() {}
+        });
+        assert!(node.counters().packets_out > 1, "a ping, and gossip");
+        spent.bytes_total
+    };
+    let (small, large) = (allocated(100), allocated(900));
+    assert!(large <= small + 100, "{small} bytes among 100 members, and {large} among 900");
+}
+
+/// Method: `join` lists 900 servers, and only one of them runs.
+#[test]
+fn a_node_that_knows_a_peer_tries_each_missing_server_once_and_then_few() {
+    let mut node = node(900);
+    let (mut now, mut connections) = (NOW, 0);
+    exchange(&mut node, &table(1));
+
+    while now < NOW + Duration::from_secs(600) {
+        now = node.next_deadline().expect("the next probe").max(now);
+        node.handle_timeout(now);
+        // The peer denies every suspicion.
+        let incarnation = node.member("server0").expect("the peer").incarnation + 1;
+        let (vsn, meta) = (&[1, 5, 2, 2, 5, 5], &[0xFF, 0x80]);
+        let alive = Alive { node: "server0", addr: &[127, 1, 0, 1], port: 7946, incarnation, meta, vsn };
+        let peer = SocketAddr::from(([127, 1, 0, 1], 7946));
+        node.handle_packet(now, peer, &mut Message::Alive(alive).to_bytes());
+
+        while node.poll_transmit(now, &mut Vec::new()).is_some() || node.poll_event().is_some() {}
+        while let Some(action) = node.poll_action() {
+            if let Action::StreamOpen { id, to } = action {
+                connections += usize::from(to != peer);
+                node.handle_stream(now, id, StreamEvent::Closed("connection refused"));
+            }
+        }
+    }
+    assert!((899..=899 + 65).contains(&connections), "{connections} connections in ten minutes");
 }
 
 /// An operator's command must not stall the event loop in a large cluster.

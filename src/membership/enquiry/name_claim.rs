@@ -25,11 +25,11 @@ impl Enquiry {
         *self.node == *node && matches!(self.purpose, EnquiryPurpose::Challenge { .. })
     }
 
-    /// Whether this is a challenge of `node`, and at least one of its pings has timed out.
-    fn has_unanswered_challenge(&self, node: &str) -> bool {
+    /// Whether this is a challenge, and at least one of its pings has timed out.
+    fn is_unanswered_challenge(&self) -> bool {
         let EnquiryPurpose::Challenge { pings_left, .. } = self.purpose else { return false };
         // `pings_left` is `CHALLENGE_PINGS - 1` during the first ping, and falls with each timeout.
-        *self.node == *node && pings_left < CHALLENGE_PINGS - 1
+        pings_left < CHALLENGE_PINGS - 1
     }
 }
 
@@ -56,10 +56,9 @@ impl Membership {
     /// The index of an alive member that has missed a ping of a challenge, if there is one. The caller probes that
     /// member next, because it may still be reachable through other members or by TCP.
     pub(in crate::membership) fn challenged(&self) -> Option<usize> {
-        self.members().position(|member| {
-            member.state == State::Alive
-                && self.enquiries.iter().any(|enquiry| enquiry.has_unanswered_challenge(&member.name))
-        })
+        let unanswered = self.enquiries.iter().filter(|enquiry| enquiry.is_unanswered_challenge());
+        let indexes = unanswered.filter_map(|enquiry| self.table.position(&enquiry.node).ok());
+        indexes.filter(|&index| self.table.members()[index].state == State::Alive).min()
     }
 
     /// Handles the timeout of a ping to the old address. The pings go on until all [`CHALLENGE_PINGS`] are sent and the

@@ -27,12 +27,15 @@ impl Membership {
     /// Pings the failed member that has not been asked for the longest time. This runs with every regular probe. It is
     /// how the two sides of a network split find each other again.
     pub(in crate::membership) fn ping_failed_member(&mut self, now: Instant) {
-        let failed = self.table.members_mut().iter_mut().filter(|m| m.state == State::Dead);
-        let due = failed.filter(|m| m.asked_at.is_none_or(|at| at <= now));
-        let Some(member) = due.min_by_key(|m| m.asked_at) else { return };
+        if self.table.count_running() == self.members().len() {
+            return;
+        }
+        let due = self.members().filter(|m| m.state == State::Dead && m.asked_at.is_none_or(|at| at <= now));
+        let Some(node) = due.min_by_key(|m| m.asked_at).map(|m| m.name.clone()) else { return };
+        let Some(member) = self.table.get_mut(&node) else { return };
 
         member.asked_at = Some(now);
-        let (node, addr) = (member.name.clone(), member.addr);
+        let addr = member.addr;
         self.enquire_revival(now, node, addr);
     }
 

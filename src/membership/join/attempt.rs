@@ -13,32 +13,8 @@ use crate::membership::{Action, Event, Membership, ResolveId, Target};
 use crate::time::Instant;
 
 impl Membership {
-    /// Starts an attempt for each target that is due, or postpones it if too many are running.
-    pub(super) fn start_due_attempts(&mut self, now: Instant) {
-        let count = self.joins.targets.len();
-        let mut running =
-            self.joins.targets.iter().filter(|join| join.phase == JoinPhase::Exchanging).count();
-        // Start at a random target, or all nodes would ask the same servers, and dead ones would delay the rest.
-        let first = if count > limits::JOINS_MAX { self.rng.below(count) } else { 0 };
-
-        for index in (first..count).chain(0..first) {
-            let is_due = self.joins.targets[index].next_try().is_some_and(|at| at <= now);
-            if !is_due {
-                continue;
-            }
-            if running < limits::JOINS_MAX {
-                self.start_attempt(now, index);
-            } else {
-                self.joins.targets[index].postpone(now);
-            }
-            if self.joins.targets[index].phase == JoinPhase::Exchanging {
-                running += 1;
-            }
-        }
-    }
-
     /// Begins an attempt. An address is contacted directly, and a host name is looked up first.
-    fn start_attempt(&mut self, now: Instant, index: usize) {
+    pub(super) fn start_attempt(&mut self, now: Instant, index: usize) {
         let targets = &mut self.joins.targets;
         targets[index].next_addr = 0;
         let Target::Name { host, .. } = &targets[index].target else {
@@ -59,7 +35,10 @@ impl Membership {
     pub fn handle_resolved(&mut self, now: Instant, id: ResolveId, addresses: &[IpAddr], error: &str) {
         self.begin_input(now);
         match self.joins.targets.iter().position(|join| join.phase == JoinPhase::Resolving(id)) {
-            Some(index) => self.target_resolved(now, index, addresses, error),
+            Some(index) => {
+                self.target_resolved(now, index, addresses, error);
+                self.plan_attempts();
+            }
             // No target waits for this lookup, so it may belong to a `picored join`.
             None => self.operator_join_resolved(now, id, addresses, error),
         }
@@ -82,9 +61,11 @@ impl Membership {
         };
         if !addresses.is_empty() {
             join.addrs = other_addrs(addresses, *port, self.config.advertise);
+            self.joins.index_addresses();
         }
         // The targets must be matched with the members again at the end of this input.
         self.joins.needs_review = true;
+        let join = &mut self.joins.targets[index];
         match join.leads_to {
             LeadsTo::Others => self.join_next_address(now, index),
             LeadsTo::ThisNode => join.phase = JoinPhase::Idle,

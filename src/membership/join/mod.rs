@@ -5,6 +5,7 @@
 //! the members.
 //!
 //! - `target`, `results`: the state of one target, and what its attempts have shown
+//! - `schedule`: which attempts are due
 //! - `attempt`: one attempt to join a target
 //! - `lookup`: whether a host name means this node or other servers
 //! - `reply`: whether the peer's member list counts as a join
@@ -17,6 +18,7 @@ mod lookup;
 mod rejoin;
 mod reply;
 mod results;
+mod schedule;
 mod target;
 
 use core::net::SocketAddr;
@@ -27,6 +29,7 @@ pub use error::JoinError;
 pub use lookup::THIS_MACHINE;
 pub(super) use lookup::{is_own_name, other_addrs};
 pub(super) use reply::IS_SELF;
+use schedule::Schedule;
 pub use target::JoinEntry;
 pub(super) use target::RETRY_MIN;
 use target::{Join, LeadsTo};
@@ -35,6 +38,10 @@ use target::{Join, LeadsTo};
 pub(super) struct Joins {
     /// The state of each entry of the setting `join`, in the setting's order.
     pub targets: Vec<Join>,
+    /// Each address of a target, with the target's index, sorted. [`Joins::index_addresses`] must follow every change of
+    /// the addresses.
+    by_address: Vec<(SocketAddr, usize)>,
+    schedule: Schedule,
     /// Addresses from the state file that have not been tried yet. Each is tried once.
     pub restored: Vec<SocketAddr>,
     /// When to contact the first addresses in `restored`. That happens at the first timeout after the state file was
@@ -48,31 +55,46 @@ pub(super) struct Joins {
 impl Joins {
     pub fn new(config: &Config, now: Instant) -> Self {
         let targets = config.join.iter().map(|target| Join::new(target.clone(), config.advertise, now));
-        Self { targets: targets.collect(), restored: Vec::new(), rejoin_at: None, needs_review: true }
+        let mut joins = Self {
+            targets: targets.collect(),
+            by_address: Vec::new(),
+            schedule: Schedule::default(),
+            restored: Vec::new(),
+            rejoin_at: None,
+            needs_review: true,
+        };
+        joins.index_addresses();
+        joins
     }
 
     pub fn deadlines(&self) -> impl Iterator<Item = Instant> {
-        self.targets.iter().filter_map(Join::next_try).chain(self.rejoin_at)
+        self.schedule.next_at.into_iter().chain(self.rejoin_at)
     }
 
     /// Whether any target is `addr`, or has resolved to it.
     pub fn has_target_at(&self, addr: SocketAddr) -> bool {
-        self.targets.iter().any(|join| join.addrs.contains(&addr))
+        self.targets_at(addr).next().is_some()
     }
 
-    /// Returns, for each target, a member at one of its addresses. Both lists may have 1,000 entries and this runs after
-    /// every change, so it searches a sorted list of the addresses instead of comparing each pair.
-    fn members_by_address<'m>(&self, members: &'m [Member]) -> Vec<Option<&'m Member>> {
-        let mut targets_by_addr: Vec<(SocketAddr, usize)> = Vec::new();
-        for (index, join) in self.targets.iter().enumerate() {
-            targets_by_addr.extend(join.addrs.iter().map(|addr| (*addr, index)));
-        }
-        targets_by_addr.sort_unstable();
+    /// The indexes of the targets that have the address `addr`.
+    fn targets_at(&self, addr: SocketAddr) -> impl Iterator<Item = usize> {
+        let first = self.by_address.partition_point(|(known, _)| *known < addr);
+        self.by_address[first..].iter().take_while(move |(known, _)| *known == addr).map(|&(_, index)| index)
+    }
 
+    fn index_addresses(&mut self) {
+        self.by_address.clear();
+        for (index, join) in self.targets.iter().enumerate() {
+            self.by_address.extend(join.addrs.iter().map(|addr| (*addr, index)));
+        }
+        self.by_address.sort_unstable();
+    }
+
+    /// Returns, for each target, a member at one of its addresses.
+    fn members_by_address<'m>(&self, members: &'m [Member]) -> Vec<Option<&'m Member>> {
         let mut found = vec![None; self.targets.len()];
         for member in members {
-            let first = targets_by_addr.partition_point(|(addr, _)| *addr < member.addr);
-            for &(_, index) in targets_by_addr[first..].iter().take_while(|(addr, _)| *addr == member.addr) {
+            for index in self.targets_at(member.addr) {
                 found[index] = prefer_running(found[index], Some(member));
             }
         }
@@ -104,6 +126,7 @@ impl Membership {
             let member = prefer_running(by_address, join.member_by_name(&self.table, &self.config.node));
             join.review(now, member, &self.config.node, &mut self.rng);
         }
+        self.plan_attempts();
     }
 
     /// Returns the entries of `join` that stand for other servers. Two kinds are omitted. One is an entry whose member
@@ -151,6 +174,7 @@ impl Membership {
             let join = kept.unwrap_or_else(|| Join::new(target.clone(), self.config.advertise, now));
             self.joins.targets.push(join);
         }
+        self.joins.index_addresses();
         // Running exchanges refer to their target by its index.
         self.streams.renumber_targets(|old_index| new_indexes.get(old_index).copied().flatten());
     }

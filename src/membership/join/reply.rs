@@ -31,6 +31,7 @@ impl Membership {
             && self.is_this_node(node)
         {
             self.joins.targets[index].remove_own_address(peer);
+            self.joins.index_addresses();
         }
     }
 

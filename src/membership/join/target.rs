@@ -109,6 +109,12 @@ impl Join {
         }
     }
 
+    /// Whether the next attempt would go to a server that has failed or was not reached before. A name that has never
+    /// resolved does not count, because only a lookup can match it with its member.
+    pub fn is_retry(&self) -> bool {
+        self.backoff > RETRY_MIN && !self.addrs.is_empty()
+    }
+
     /// Waits after a failure, each time for longer.
     pub fn back_off(&mut self, now: Instant, rng: &mut Rng) {
         self.phase = JoinPhase::Waiting { until: now + rng.jitter(self.backoff, RETRY_JITTER_PERCENT) };

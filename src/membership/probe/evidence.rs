@@ -28,8 +28,8 @@ impl Membership {
     pub fn evidence(&self, now: Instant) -> Evidence {
         Evidence {
             score: self.health_score(),
-            others: self.running_peers().count(),
-            unsendable: self.running_peers().filter(|m| m.unsendable).count(),
+            others: self.count_running_peers(),
+            unsendable: self.table.active().filter(|m| m.unsendable && self.is_running_peer(m)).count(),
             rounds: self.prober.rounds,
             namesake: self.own_name.namesake(now),
             unreachable_at: self.unreachable_at(),

@@ -45,7 +45,7 @@ pub(in crate::membership) fn sends_nacks(member: &Member) -> bool {
 impl Membership {
     /// Picks the members that ping `node` for us.
     pub(in crate::membership) fn pick_relays(&mut self, node: &str) -> Vec<PickedRelay> {
-        let picked = self.table.pick(&mut self.rng, self.config.timing.indirect_checks, |m| {
+        let picked = self.table.pick(&mut self.rng, self.config.timing.indirect_checks, &|m| {
             m.state == State::Alive && m.name != self.config.node && *m.name != *node
         });
         picked
@@ -86,7 +86,9 @@ impl Membership {
     /// The address to ping. It must be a member's, or anybody could make us send packets anywhere.
     fn relay_target(&self, request: &IndirectPing<'_>) -> Option<SocketAddr> {
         let target = self.parse_addr(request.target, request.port)?.socket();
-        if self.members().any(|member| member.addr == target) { Some(target) } else { None }
+        // Nearly always it is the named member's, which spares the search.
+        let mut candidates = self.table.get(request.node).into_iter().chain(self.members());
+        if candidates.any(|member| member.addr == target) { Some(target) } else { None }
     }
 
     /// Passes the ack for the relayed ping with the index `at` on to its requester.

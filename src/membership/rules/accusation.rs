@@ -25,7 +25,6 @@ impl Membership {
     pub(in crate::membership) fn handle_suspect(&mut self, now: Instant, claim: &Claim<'_>) {
         // Repeated accusations of this node may show that the peers cannot reach it.
         self.inbound.handle_accusation(claim, &self.config.node);
-        let cluster_size = self.estimated_members(now);
         let Some(member) = self.table.get_mut(claim.node) else { return };
         if claim.incarnation < member.incarnation {
             // The accusation is outdated. If it is about this node, its sender has missed our refutation.
@@ -53,11 +52,13 @@ impl Membership {
 
         // Start a new suspicion of another member, and gossip it.
         let timing = &self.config.timing;
+        let cluster_size = self.estimated_members(now);
         let mut suspicion =
             Suspicion::new(now, claim.from, cluster_size, timing.suspicion_mult, timing.probe_interval);
         if is_confirmed {
             suspicion.shorten();
         }
+        let Some(member) = self.table.get_mut(claim.node) else { return };
         member.suspicion = Some(Box::new(suspicion));
         member.incarnation = claim.incarnation;
         member.set_state(now, State::Suspect);
@@ -68,7 +69,6 @@ impl Membership {
     /// Handles a dead message.
     pub(in crate::membership) fn handle_dead(&mut self, now: Instant, claim: &Claim<'_>) {
         self.inbound.handle_accusation(claim, &self.config.node);
-        let intent_lifetime = self.leave_intent_lifetime(now);
         let me = self.config.node.clone();
         let Some(member) = self.table.get_mut(claim.node) else {
             // We have missed a member, so we may ask the accuser for its member list.
@@ -91,7 +91,8 @@ impl Membership {
         if !member.state.is_running() {
             return;
         }
-        let has_leave_intent = member.leave_heard.is_some_and(|at| now.since(at) <= intent_lifetime);
+        let leave_heard = member.leave_heard;
+        let has_leave_intent = leave_heard.is_some_and(|at| now.since(at) <= self.leave_intent_lifetime(now));
         if *claim.node != *me {
             self.apply_dead(now, claim, has_leave_intent);
         } else if self.leaving.is_some() {
@@ -129,8 +130,8 @@ impl Membership {
 
     /// Declares the suspects dead that did not refute in time.
     pub(in crate::membership) fn expire_suspicions(&mut self, now: Instant) {
-        while let Some(member) = self.table.members().iter().find(|member| is_suspicion_over(now, member)) {
-            let node = member.name.clone();
+        let over = self.table.active().filter(|member| is_suspicion_over(now, member));
+        for node in Vec::from_iter(over.map(|member| member.name.clone())) {
             self.declare_dead(now, &node);
         }
     }

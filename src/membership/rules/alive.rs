@@ -98,7 +98,7 @@ impl Membership {
         self.events.push_back(Event::TableFull { node: node.into() });
     }
 
-    /// Accepts an alive message, gossips it and reports what has changed.
+    /// Accepts an alive message, gossips it unless it is part of the first table, and reports what has changed.
     pub(in crate::membership) fn apply_alive(
         &mut self,
         now: Instant,
@@ -106,7 +106,9 @@ impl Membership {
         addr: WireAddr,
         familiarity: Familiarity,
     ) {
-        self.broadcast(alive.node, &Message::Alive(*alive));
+        if !self.sync.is_merging_first_table {
+            self.broadcast(alive.node, &Message::Alive(*alive));
+        }
         let Some(member) = self.table.get_mut(alive.node) else { return };
         let is_known = familiarity == Familiarity::Known;
         let old_state = member.state;
@@ -122,12 +124,8 @@ impl Membership {
         let node = member.name.clone();
         let new_addr = member.addr;
 
-        // A member that is back may match an entry of the setting `join`, and may change the cached size of the
-        // cluster.
-        self.joins.needs_review |= old_state != State::Alive || !was_heard;
-        if old_state != State::Alive {
-            self.table.invalidate_count();
-        }
+        // A member that is back or has moved may match an entry of the setting `join`.
+        self.joins.needs_review |= old_state != State::Alive || !was_heard || old_addr != new_addr;
         // The extra pings that were to find out whether it runs are no longer needed.
         self.enquiries.retain(|enquiry| *enquiry.node != *node);
         self.watches.retain(|watch| watch.node != node);

@@ -39,11 +39,10 @@ impl Queries {
         self.queries.passed_on.is_empty() && self.events.passed_on.is_empty()
     }
 
-    /// Offers the waiting messages to `put`, which adds one to a packet and returns whether it did. A message leaves
-    /// its queue once it was sent `limit` times. Queries go first, because their sender is waiting.
-    pub fn take(&mut self, limit: u32, put: &mut impl FnMut(&[u8]) -> bool) {
-        self.queries.passed_on.take(limit, &mut *put);
-        self.events.passed_on.take(limit, put);
+    /// Fills a packet as [`Broadcasts::take`] does. Queries go first, because their sender is waiting.
+    pub fn take(&mut self, limit: u32, room: usize, put: &mut dyn FnMut(&[u8]) -> usize) {
+        let room = self.queries.passed_on.take(limit, room, put);
+        self.events.passed_on.take(limit, room, put);
     }
 }
 

@@ -73,7 +73,7 @@ impl Membership {
         let payload = self.serf.broadcast(&me, &SerfMessage::Leave { ltime, node: &me, prune: false });
 
         let picked =
-            self.table.pick(&mut self.rng, LEAVE_STREAMS, |m| m.state == State::Alive && m.name != me);
+            self.table.pick(&mut self.rng, LEAVE_STREAMS, &|m| m.state == State::Alive && m.name != me);
         let addrs: Vec<_> = picked.iter().map(|m| m.addr).collect();
         for to in addrs {
             self.send_user(now, to, &payload);

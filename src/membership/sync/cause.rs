@@ -11,7 +11,8 @@ pub(in crate::membership) enum SyncCause {
     /// To bring our table and a member's into agreement.
     Member,
     /// A second exchange with the same peer, right after the first. It fetches the peer's denial if the first has told
-    /// it that it is suspected. Or it brings the peer those of our tags that are too long for gossip.
+    /// it that it is suspected. Or it brings the peer the many members that it lacked, or those of our tags that are
+    /// too long for gossip.
     FollowUp,
     /// To join the entry of the setting `join` that has this index.
     Target(usize),

@@ -38,6 +38,7 @@ impl Membership {
         let has_failed = !member.intent_leaves;
         member.state = if has_failed { State::Dead } else { State::Left };
         self.table.insert(member, &mut self.rng);
+        self.joins.needs_review = true;
         if has_failed {
             self.events.push_back(Event::FoundFailed { node: node.name.into() });
         }

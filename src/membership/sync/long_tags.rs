@@ -64,9 +64,9 @@ impl Membership {
     /// Asks for the long tags that have not arrived.
     pub(in crate::membership) fn request_long_tags(&mut self, now: Instant) {
         let mut due = Vec::new();
-        for member in self.table.members_mut() {
+        self.table.update_active(&mut |member| {
             let is_running = member.is_known_to_run();
-            let Some(long) = &mut member.long_tags else { continue };
+            let Some(long) = &mut member.long_tags else { return };
             // The tags have stayed away for so long that the old ones no longer count, or that they are overdue. The
             // event tells the agent to read the member's tags again.
             if long.handle_timeout(now, &member.meta) {
@@ -77,7 +77,7 @@ impl Membership {
             {
                 due.push((member.addr, earlier_requests));
             }
-        }
+        });
 
         for (owner, earlier_requests) in due {
             // The requests alternate between the tags' owner and a random other member.
@@ -94,8 +94,9 @@ impl Membership {
 
     fn random_peer_except(&mut self, addr: SocketAddr) -> Option<SocketAddr> {
         let me = &self.config.node;
-        let picked =
-            self.table.pick(&mut self.rng, 1, |m| m.state == State::Alive && m.name != *me && m.addr != addr);
+        let picked = self
+            .table
+            .pick(&mut self.rng, 1, &|m| m.state == State::Alive && m.name != *me && m.addr != addr);
         picked.first().map(|member| member.addr)
     }
 

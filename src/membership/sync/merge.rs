@@ -6,6 +6,7 @@
 
 use core::net::SocketAddr;
 
+use super::LARGE_TABLE;
 use crate::limits;
 use crate::membership::member::MemberSource;
 use crate::membership::versions::{Versions, verify_protocol};
@@ -32,9 +33,12 @@ impl Membership {
         // is cheapest.
         nodes.sort_by_key(|node| node.name);
 
+        // A node that knows nobody could gossip the table only to the members in it, who have it already.
+        self.sync.is_merging_first_table = nodes.len() >= LARGE_TABLE && !self.knows_somebody();
         for node in &nodes {
             self.merge_entry(now, node, from);
         }
+        self.sync.is_merging_first_table = false;
         // The table also has a part from Serf, which says who has left on purpose. It must be applied before the next
         // step adds the dead members that we did not know, or those would count as failed.
         self.handle_user_state(now, table.user_state);

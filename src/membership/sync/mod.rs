@@ -31,6 +31,10 @@ pub(super) use cause::{Exchange, SyncCause};
 /// this and all of it, so after 5 to 20 s.
 const FIRST_PUSH_PULL: Duration = Duration::from_secs(20);
 
+/// The number of members from which a table is too large to gossip without need. A smaller one fits into two or three
+/// packets.
+const LARGE_TABLE: usize = 16;
+
 /// When the next push/pull is due, and when the rate-limited ones last began.
 pub(super) struct SyncSchedule {
     /// The time of the next periodic push/pull.
@@ -41,13 +45,21 @@ pub(super) struct SyncSchedule {
     unknown_dead_at: Option<Instant>,
     /// When [`Membership::sync_if_pinged_alone`] last started a push/pull.
     pinged_alone_at: Option<Instant>,
+    /// Set while a node that knew no running peer merges a large table. Its alive entries are not gossiped.
+    pub is_merging_first_table: bool,
 }
 
 impl SyncSchedule {
     pub fn new(now: Instant, interval: Duration, rng: &mut Rng) -> Self {
         let first = FIRST_PUSH_PULL.min(interval);
         let next_at = now + first / 4 + rng.duration_below(first * 3 / 4);
-        Self { next_at, is_first: true, unknown_dead_at: None, pinged_alone_at: None }
+        Self {
+            next_at,
+            is_first: true,
+            unknown_dead_at: None,
+            pinged_alone_at: None,
+            is_merging_first_table: false,
+        }
     }
 }
 
@@ -61,7 +73,7 @@ impl Membership {
         self.sync.is_first = false;
         self.sync.next_at = now + pause;
         let me = &self.config.node;
-        let picked = self.table.pick(&mut self.rng, 1, |m| m.state == State::Alive && m.name != *me);
+        let picked = self.table.pick(&mut self.rng, 1, &|m| m.state == State::Alive && m.name != *me);
         if let Some(to) = picked.first().map(|m| m.addr) {
             self.sync_with(now, to);
         }

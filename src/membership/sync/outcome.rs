@@ -5,11 +5,11 @@
 
 use core::net::SocketAddr;
 
-use super::SyncCause;
+use super::{LARGE_TABLE, SyncCause};
 use crate::membership::join::JoinError;
 use crate::membership::{Event, Membership, State};
 use crate::time::Instant;
-use crate::wire::stream::PushPull;
+use crate::wire::stream::{PushPull, WireState};
 
 impl Membership {
     /// Handles the peer's reply.
@@ -42,6 +42,12 @@ impl Membership {
         // The peer is a suspect. It has sent its reply before it read in our table that it is suspected. So its denial
         // is not in this reply, and its gossip may not reach anybody. The second exchange fetches the denial.
         if self.members().any(|m| m.addr == peer && m.state == State::Suspect) {
+            return true;
+        }
+        // This node may be joining two clusters at once. Its request may then be from before it got the first cluster's
+        // table, which it does not gossip. The second exchange brings that table to the other cluster.
+        let alive_there = table.nodes.iter().filter(|node| node.state == WireState::Alive).count();
+        if cause.is_join() && self.table.count_running() >= alive_there + LARGE_TABLE {
             return true;
         }
         // A routine exchange (`Member`) does not carry our tags that are too long for gossip. If the peer lacks them,

@@ -102,9 +102,9 @@ fn a_missed_refutation_is_repeated_to_the_accuser() {
         net.nodes[1].handle_suspect(now, &claim);
         let refuted = net.nodes[1].me().incarnation;
         assert!(refuted > outdated && net.nodes[1].outbox.broadcasts.has("b"));
-        net.nodes[1].outbox.broadcasts.take(0, |_| true); // as if sent to others up to the retransmit limit
+        net.nodes[1].outbox.broadcasts.take(0, usize::MAX, &mut |_| usize::MAX); // as if sent to others up to the retransmit limit
         net.nodes[0].handle_suspect(now, &claim);
-        net.nodes[0].outbox.broadcasts.take(0, |_| true);
+        net.nodes[0].outbox.broadcasts.take(0, usize::MAX, &mut |_| usize::MAX);
         let accuse = |b: &mut Membership| match dead {
             false => b.handle_suspect(now, &claim),
             true => b.handle_dead(now, &claim),
@@ -116,12 +116,12 @@ fn a_missed_refutation_is_repeated_to_the_accuser() {
         assert_eq!(net.nodes[0].member("b").expect("known").incarnation, refuted, "the same one again");
         // A node does not refute for another one, nor while it is leaving.
         for node in &mut net.nodes {
-            node.outbox.broadcasts.take(0, |_| true);
+            node.outbox.broadcasts.take(0, usize::MAX, &mut |_| usize::MAX);
         }
         net.nodes[0].handle_suspect(net.now, &claim);
         assert!(net.nodes[0].outbox.broadcasts.is_empty());
         net.nodes[1].leave(net.now);
-        net.nodes[1].outbox.broadcasts.take(0, |_| true);
+        net.nodes[1].outbox.broadcasts.take(0, usize::MAX, &mut |_| usize::MAX);
         accuse(&mut net.nodes[1]);
         assert!(net.nodes[1].outbox.broadcasts.is_empty());
     }

@@ -232,6 +232,75 @@ fn the_user_state_lists_only_members_that_left_with_an_intent() {
     assert_eq!(UserState::decode(&told).expect("our own").left_members, ["c"]);
 }
 
+// Large clusters.
+
+/// Adds `count` nodes at the addresses from `first` on. They join the first of them.
+fn add_cluster(net: &mut Net, first: u8, count: u8) {
+    for n in first..first + count {
+        net.add(Config { join: vec![Target::Addr(addr(first))], ..config(&format!("n{n}"), addr(n)) });
+    }
+}
+
+#[test]
+fn a_new_node_gossips_itself_but_not_its_first_table() {
+    let mut net = Net::new(&[]);
+    add_cluster(&mut net, 1, 20);
+    net.run(120 * SECOND);
+    let new = net.add(Config { join: vec![Target::Addr(addr(1))], ..config("new", addr(99)) });
+    net.nodes[new].handle_timeout(net.now);
+    net.settle();
+
+    let node = &net.nodes[new];
+    let gossiped = node.members().map(|member| &*member.name).filter(|name| node.outbox.broadcasts.has(name));
+    assert_eq!((node.members().len(), Vec::from_iter(gossiped)), (21, vec!["new"]));
+}
+
+/// Method: there are no periodic exchanges, so only the joins and gossip can spread the tables.
+#[test]
+fn two_clusters_merge_through_a_new_node_that_joins_both() {
+    let mut net = Net::new(&[]);
+    add_cluster(&mut net, 1, 20);
+    add_cluster(&mut net, 101, 20);
+    net.run(120 * SECOND);
+    let join = vec![Target::Addr(addr(1)), Target::Addr(addr(101))];
+    net.add(Config { join, ..config("new", addr(99)) });
+    net.nodes.iter_mut().for_each(|node| node.sync.next_at = net.now + 3_600 * SECOND);
+
+    net.run(30 * SECOND);
+    let knows_both = |node: &Membership| node.members().len() > 35;
+    assert!(net.nodes.iter().all(knows_both));
+}
+
+/// Starts "a" with `missing` targets at which nobody runs, and a peer if `has_peer` is set. Returns the attempts on each
+/// target in the last 50 minutes of an hour.
+fn attempts_on_missing(missing: u8, has_peer: bool) -> Vec<usize> {
+    let mut net = Net::new(&[]);
+    let targets = Vec::from_iter((100..100 + missing).map(addr));
+    net.add(Config { join: targets.iter().copied().map(Target::Addr).collect(), ..config("a", addr(1)) });
+    if has_peer {
+        net.add(Config { join: vec![Target::Addr(addr(1))], ..config("b", addr(2)) });
+    }
+    net.run(600 * SECOND);
+    net.log.clear();
+    net.run(3_000 * SECOND);
+
+    let is_to = |event: &Event, target| matches!(event, Event::Synced { addr, .. } if *addr == target);
+    targets.iter().map(|&target| net.log.iter().filter(|(_, event)| is_to(event, target)).count()).collect()
+}
+
+#[test]
+fn many_missing_targets_take_turns_every_10_s() {
+    assert_eq!(attempts_on_missing(100, true), [3; 100]);
+}
+
+#[test]
+fn each_target_is_retried_every_minute_if_few_are_missing_or_no_peer_is_known() {
+    for (missing, has_peer) in [(8, true), (100, false)] {
+        let attempts = attempts_on_missing(missing, has_peer);
+        assert!(attempts.iter().all(|count| (45..=55).contains(count)), "{attempts:?}");
+    }
+}
+
 // An operator's joins.
 
 /// Returns the error of each join in order, or `None` for success.

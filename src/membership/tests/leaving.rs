@@ -49,7 +49,7 @@ fn a_member_that_left_only_by_an_intent_is_dead_to_memberlist() {
     net.run(5 * SECOND);
     let (now, incarnation) = (net.now, net.nodes[0].member("c").expect("known").incarnation);
     net.nodes[0].handle_dead(now, &Claim { node: "c", from: "b", incarnation });
-    net.nodes[0].outbox.broadcasts.take(0, |_| true); // only push/pulls may spread it
+    net.nodes[0].outbox.broadcasts.take(0, usize::MAX, &mut |_| usize::MAX); // only push/pulls may spread it
     hear_leave(&mut net, 0, "c");
     assert_eq!((net.state(0, "c"), net.state(1, "c")), (Some(State::Left), Some(State::Alive)));
     net.nodes[1].begin_input(now);
@@ -72,7 +72,7 @@ fn the_ack_to_a_left_member_carries_a_goodbye_only_if_it_sent_one() {
         hear_leave(&mut net, 0, "c");
         net.nodes[0].handle_dead(now, &Claim { node: "c", from, incarnation });
         assert_eq!(net.state(0, "c"), Some(State::Left));
-        net.nodes[0].outbox.broadcasts.take(0, |_| true); // drop the gossip about it
+        net.nodes[0].outbox.broadcasts.take(0, usize::MAX, &mut |_| usize::MAX); // drop the gossip about it
         let source = crate::wire::Source { addr: &[127, 0, 0, 3], port: 7946, node: "c" };
         net.nodes[0].handle_ping(now, addr(3), &crate::wire::Ping { seq: 1, node: "a", source });
         let by = if says_goodbye { "c" } else { "a" };

@@ -109,9 +109,9 @@ fn sent(m: &mut Membership) -> Vec<(SocketAddr, Vec<u8>)> {
 /// Returns the messages that are queued for forwarding.
 fn passed_on(m: &mut Membership) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
-    m.queries.take(u32::MAX, &mut |bytes: &[u8]| {
+    m.queries.take(u32::MAX, usize::MAX, &mut |bytes| {
         all.push(bytes[1..].to_vec());
-        true
+        usize::MAX
     });
     all
 }
@@ -236,7 +236,7 @@ fn a_flood_is_bounded_and_evicted_messages_are_not_forwarded_again() {
     };
     all(&mut m);
     assert_eq!(passed_on(&mut m).len(), limits::SERF_PASSED_ON_MAX);
-    m.queries.take(0, &mut |_: &[u8]| true); // all are sent
+    m.queries.take(0, usize::MAX, &mut |_| usize::MAX); // all are sent
     all(&mut m);
     assert_eq!(passed_on(&mut m).len(), 0);
 }

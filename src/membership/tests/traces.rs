@@ -81,9 +81,9 @@ fn table(m: &Membership) -> Vec<Value> {
 
 fn broadcasts(m: &mut Membership) -> Vec<String> {
     let mut all = Vec::new();
-    m.outbox.broadcasts.take(0, |bytes| {
+    m.outbox.broadcasts.take(0, usize::MAX, &mut |bytes| {
         all.push(bytes.iter().map(|b| format!("{b:02x}")).collect::<String>());
-        true
+        usize::MAX
     });
     all.sort();
     all
