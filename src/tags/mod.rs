@@ -18,8 +18,8 @@ use crate::wire::serf;
 pub use entries::{Entry, encode, from_text, size, size_of, to_text};
 use long::Bounds;
 pub use long::{Announcement, Packed};
+use meta::Index;
 pub use meta::Meta;
-use meta::NameFilter;
 pub use name::Name;
 pub use spelling::node_in_maint;
 
@@ -28,8 +28,8 @@ pub use spelling::node_in_maint;
 pub struct Tags<'a> {
     /// The encoded metadata. It has no tags if the long tags are used.
     meta: &'a [u8],
-    /// Rules out most names that `meta` lacks, without reading it.
-    filter: NameFilter,
+    /// The index of `meta`, if that is stored as a [`Meta`].
+    index: Option<&'a Index>,
     /// The names and values of the long tags, one after the other. See [`Packed`].
     text: &'a str,
     /// The position of each long tag in `text`, sorted by name.
@@ -39,20 +39,20 @@ pub struct Tags<'a> {
 impl<'a> Tags<'a> {
     /// The tags in this encoded metadata.
     pub fn of(meta: &'a [u8]) -> Self {
-        Self { meta, filter: NameFilter::ANY, text: "", long: &[] }
+        Self { meta, index: None, text: "", long: &[] }
     }
 
     /// The value of a tag. If the metadata has the name twice, the last one wins, as it does in Serf's Go code.
     pub fn get(self, name: Name<'_>) -> Option<&'a str> {
-        // For `a.web`, `start` is the fixed `a.`, and `rest` is `web`.
-        let (start, rest) = name.parts();
-        if !self.filter.admits(start, rest) {
-            return None;
+        if let Some(index) = self.index {
+            return index.get(self.meta, name);
         }
         // Only one of the two forms has tags. The long tags are searched here, and the metadata below.
         if let Some((key, value)) = self.long_from(name).first().map(|bounds| self.at(bounds)) {
             return if name.is(key.as_bytes()) { Some(value) } else { None };
         }
+        // For `a.web`, `start` is the fixed `a.`, and `rest` is `web`.
+        let (start, rest) = name.parts();
         serf::tag_by_parts(self.meta, start, rest)
     }
 
@@ -75,8 +75,9 @@ impl<'a> Tags<'a> {
         // The long tags are sorted, so the matching ones stand together, from `first` on.
         let long = self.long_from(first);
         let long = &long[..long.iter().take_while(|bounds| subject(self.at(bounds).0).is_some()).count()];
-        // The metadata is read only if the filter says that it may have such a name.
-        let meta = if self.filter.admits(start, rest) { self.meta } else { serf::NO_TAGS };
+        // The metadata is read only if the index says that it may have such a name.
+        let may_match = self.index.is_none_or(|index| index.admits(start, rest));
+        let meta = if may_match { self.meta } else { serf::NO_TAGS };
         let tags = serf::tags_starting(meta, start).chain(long.iter().map(move |bounds| self.at(bounds)));
         tags.filter_map(move |(name, value)| Some((subject(name)?, value)))
     }

@@ -37,7 +37,7 @@ fn every_name_keeps_its_spelling() {
 #[test]
 fn the_filter_admits_every_start_of_a_name_and_no_absent_kind() {
     for name in ["v", "p.", "a.w", "a.ü", "cluster", "w.q.web"] {
-        let filter = NameFilter::of(&serf::encode_tags([(name, "")].into_iter()));
+        let filter = Index::of(&serf::encode_tags([(name, "")].into_iter()));
         for end in (1..=name.len()).filter(|&end| name.is_char_boundary(end)) {
             for middle in (1..=end).filter(|&middle| name.is_char_boundary(middle)) {
                 assert!(filter.admits(&name[..middle], &name[middle..end]), "{name} {middle} {end}");
@@ -56,6 +56,25 @@ fn tags_are_found_by_their_whole_name() {
         assert_eq!(names.map(|it| tags.get(it)), [Some("up"), None, None, None]);
         assert!(tags.each(Name::App).eq([("web", "up"), ("web2", "down")]));
         assert!(tags.starting(Name::App("web2")).eq([("web2", "down")]));
+    }
+}
+
+#[test]
+fn the_index_finds_what_a_reading_of_the_metadata_finds() {
+    let long = "x".repeat(40);
+    let tags =
+        [("t.setup", &*long), ("t.start", "1"), ("a.web", "up"), ("v", ""), ("a.web", "down"), ("p", "x")];
+    let whole = serf::encode_tags(tags.into_iter());
+    let names = [Name::Setup, Name::Start, Name::App("web"), Name::App("w"), Name::Version, Name::Publish];
+    assert_eq!(Meta::from(&whole).tags().get(Name::App("web")), Some("down"));
+
+    // Cut it off at each byte, and damage each byte.
+    for at in 0..whole.len() {
+        let damaged = [&whole[..at], &[0xC0], &whole[at + 1..]].concat();
+        for bytes in [&whole[..at], &damaged] {
+            let meta = Meta::from(bytes);
+            assert_eq!(names.map(|name| meta.tags().get(name)), names.map(|name| Tags::of(bytes).get(name)));
+        }
     }
 }
 

@@ -15,7 +15,9 @@ mod user_state;
 use super::Error;
 use super::msgpack::{self, Reader};
 use super::structs::{Value, field};
-pub use metadata::{NO_TAGS, encode_tags, raw_tags, tag, tag_by_parts, tags, tags_starting};
+pub use metadata::{
+    NO_TAGS, encode_tags, raw_tags, tag, tag_at, tag_by_parts, tag_offsets, tags, tags_starting,
+};
 use query::{Query, Relay, UserEvent};
 pub use user_state::UserState;
 

@@ -18,8 +18,8 @@ pub fn raw_tags(meta: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let mut reader = Reader::new(map.unwrap_or_default());
     let mut left = reader.map().unwrap_or(0);
 
-    // This is one closure instead of a chain of iterator adapters, for speed. Each pass reads every member's tags many
-    // times, and a build that is optimized for size would not inline the adapters.
+    // This is one closure instead of a chain of iterator adapters, for speed. A build that is optimized for size would not
+    // inline the adapters.
     core::iter::from_fn(move || {
         if left == 0 {
             return role.take();
@@ -32,6 +32,22 @@ pub fn raw_tags(meta: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
         left = 0;
         None
     })
+}
+
+/// The offset in `meta` and the name of each tag in the map, up to the first malformed one.
+pub fn tag_offsets(meta: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
+    let mut reader = Reader::new(meta.strip_prefix(&[TAGS]).unwrap_or_default());
+    (0..reader.map().unwrap_or(0)).map_while(move |_| {
+        let offset = meta.len() - reader.rest().len();
+        let (name, _value) = (reader.raw().ok()?, reader.raw().ok()?);
+        Some((offset, name))
+    })
+}
+
+/// The name and the value of the tag at one of the [`tag_offsets`].
+pub fn tag_at(meta: &[u8], offset: usize) -> Option<(&[u8], &[u8])> {
+    let mut reader = Reader::new(meta.get(offset..)?);
+    Some((reader.raw().ok()?, reader.raw().ok()?))
 }
 
 /// Like [`raw_tags`], but skips tags that are not UTF-8.
