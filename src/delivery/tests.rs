@@ -183,7 +183,8 @@ impl Scene {
             verified: self.verified.clone(),
             ..AppDecision::default()
         };
-        let members: Vec<&Member> = self.members.iter().collect();
+        let mut members: Vec<&Member> = self.members.iter().collect();
+        members.sort_by_key(|member| &member.name);
         let apps: Vec<AppDecision> = self.apps.iter().map(|name| app(name)).collect();
         let world = World {
             node,
@@ -259,7 +260,8 @@ impl Scene {
 
     /// What `status` shows of the first handler.
     fn status<T>(&self, look: impl FnOnce(&HandlerStatus<'_>) -> T) -> T {
-        let members: Vec<&Member> = self.members.iter().collect();
+        let mut members: Vec<&Member> = self.members.iter().collect();
+        members.sort_by_key(|member| &member.name);
         let world = World {
             node: OWN,
             cluster: "tny",

@@ -132,8 +132,10 @@ pub struct Decision {
     pub guard: Option<Reason>,
     /// Addresses that stay as they are, published or not, and why.
     pub held: Vec<(Address, Reason)>,
-    /// Addresses that only `publish_max` keeps out.
+    /// Addresses that only `publish_max` keeps out, the best first.
     pub backups: Vec<(Address, Reason)>,
+    /// The nodes in `backups`, sorted by name.
+    pub backup_nodes: Box<[Rc<str>]>,
     /// The set without this node's addresses. It is set only if this node has lost the quorum, and `on_no_quorum:
     /// withdraw_self` lets it remove itself.
     pub withdrawal: Option<Addresses>,
@@ -149,7 +151,7 @@ impl Decision {
 
     /// Whether only `publish_max` keeps `node` out of the desired set.
     pub fn is_backup(&self, node: &str) -> bool {
-        self.backups.iter().any(|(address, _)| *address.node == *node)
+        self.backup_nodes.binary_search_by(|backup| (**backup).cmp(node)).is_ok()
     }
 
     /// The value of `PICORED_GUARD`.

@@ -5,7 +5,7 @@
 
 use crate::agent::{Agent, OwnApp};
 use crate::control::target_text;
-use crate::membership::{self, JoinEntry, Member, Membership, State};
+use crate::membership::{JoinEntry, Member, Membership, State};
 use crate::safety::ranking::Probe;
 use crate::safety::verify::{EndpointProbes, ProbeKey, Purpose};
 use crate::safety::voters::{View, Voter};
@@ -19,7 +19,7 @@ impl Agent {
         // Each entry of `join` is a voter. It has the name of its member, or, if it was never reached, the text that
         // stands in the configuration.
         let name_of =
-            |entry| self.member_at(&entry).map_or_else(|| target_text(entry.target).into(), Box::from);
+            |entry: JoinEntry<'_>| entry.member.map_or_else(|| target_text(entry.target).into(), Box::from);
         let entries = self.membership.join_entries().map(name_of);
         // The names in the setting `members` are voters too. But a node that the operator has removed with
         // `picored forget` has no vote, although the setting still lists it.
@@ -39,12 +39,6 @@ impl Agent {
             is_published: &|node| self.delivery.jobs().any(|(_, job)| job.record().has_address_of(node)),
         };
         self.rules.votes = self.rules.voters.update(now, &view);
-    }
-
-    /// The member that was reached at a `join` entry, or has its address.
-    pub(crate) fn member_at<'a>(&'a self, entry: &JoinEntry<'a>) -> Option<&'a str> {
-        let is_at = |member: &&Member| *entry.target == membership::Target::Addr(member.addr);
-        entry.member.or_else(|| self.membership.members().find(is_at).map(|member| &*member.name))
     }
 }
 

@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use crate::membership::{Member, Membership};
-use crate::safety::outside::{self, Observation};
+use crate::safety::outside::{self, Observation, Reports};
 use crate::tags::Name;
 
 /// The outside rule's state for one app. It is empty until the rule is turned on for the app.
@@ -20,6 +20,8 @@ pub(super) struct Observations {
     pub servers: Option<Vec<Observation>>,
     /// The observation of each single address, for the observed servers that have several.
     pub addresses: Vec<Observation>,
+    /// What all observers' tags said in the last pass.
+    pub reports: Reports,
     /// The servers that the rule has removed, and that no observer has reached since.
     pub removed: Vec<Rc<str>>,
     /// The last warning about this node's own instance.
@@ -39,8 +41,11 @@ impl Observer {
     /// observe the app, because nobody could then report that it is reachable again.
     pub fn unreachable(&self, membership: &Membership, me: &str, app: &str) -> Vec<Rc<str>> {
         let Some(Observations { removed, .. }) = self.0.as_deref() else { return Vec::new() };
-        let is_observed =
-            |node: &&Rc<str>| observers(membership, me, app).iter().any(|other| **other != ***node);
+        if removed.is_empty() {
+            return Vec::new();
+        }
+        let observers = observers(membership, me, app);
+        let is_observed = |node: &&Rc<str>| observers.iter().any(|other| **other != ***node);
         removed.iter().filter(is_observed).cloned().collect()
     }
 }

@@ -46,24 +46,28 @@ impl Agent {
         }
     }
 
-    /// Updates each app's list of removed servers from the reports.
+    /// Reads each app's reports for the rest of the pass, and updates its list of removed servers from them.
     pub(crate) fn read_reports(&mut self) {
         let membership = &self.membership;
         for own in &mut self.apps {
             let before =
                 own.observer.0.as_mut().map(|known| core::mem::take(&mut known.removed)).unwrap_or_default();
+            let Some(outside) = own.policy.outside else { continue };
+            let reports = Reports::read(own.name(), Some(outside), membership.members());
+
+            let known = own.observer.0.get_or_insert_default();
             // With `"outside": "warn"`, the rule removes no server.
-            if own.policy.outside.is_some_and(|outside| outside.removes) {
-                let reports = Reports::read(own.name(), own.policy.outside, membership.members());
+            if outside.removes {
                 let is_removed = |node: &&Rc<str>| match reports.verdict(node) {
                     Verdict::Remove => true,
                     Verdict::Reachable => false,
                     // Without a clear verdict, a server stays as it was.
                     Verdict::Undecided | Verdict::Warn => before.contains(node),
                 };
-                own.observer.0.get_or_insert_default().removed =
+                known.removed =
                     membership.members().map(|member| &member.name).filter(is_removed).cloned().collect();
             }
+            known.reports = reports;
         }
     }
 
@@ -85,17 +89,17 @@ impl Agent {
 
             // Each server that is assigned to this node gets an observation and its probes.
             let observers = observers(&self.membership, me, &app.name);
-            let reports = Reports::read(&app.name, own.policy.outside, self.membership.members());
+            let Some(Observations { reports, .. }) = own.observer.0.as_deref() else { continue };
             let (mut observations, mut addresses) = (Vec::new(), Vec::new());
             let builder = ProbeBuilder { own, app, me };
             for instance in outside::assigned(me, &observers, &app.instances) {
                 let observation = continue_or_begin(&mut before, instance.node.clone(), now);
-                wanted.extend(server_probes(builder, &reports, instance, &observation).into_iter().flatten());
+                wanted.extend(server_probes(builder, reports, instance, &observation).into_iter().flatten());
                 observations.push(observation);
                 // A server with several addresses also gets an observation and a probe for each of them.
                 for &addr in instance.addrs.iter().filter(|_| instance.addrs.len() > 1) {
                     let observation = continue_or_begin(&mut before, outside::subject(addr), now);
-                    wanted.extend(address_probe(builder, &reports, addr, &observation));
+                    wanted.extend(address_probe(builder, reports, addr, &observation));
                     addresses.push(observation);
                 }
             }

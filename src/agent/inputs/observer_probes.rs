@@ -24,7 +24,7 @@ const OTHER_ADDRESSES_MAX: usize = 4;
 /// those answer, the failure is not the fault of this node's own network.
 pub fn server_probes(
     builder: ProbeBuilder<'_>,
-    reports: &Reports<'_>,
+    reports: &Reports,
     instance: &Instance,
     observation: &Observation,
 ) -> [Option<WantedProbe>; 2] {
@@ -60,7 +60,7 @@ pub fn server_probes(
 /// The probe of one address of an observed server that has several.
 pub fn address_probe(
     builder: ProbeBuilder<'_>,
-    reports: &Reports<'_>,
+    reports: &Reports,
     addr: IpAddr,
     observation: &Observation,
 ) -> Option<WantedProbe> {
@@ -72,7 +72,7 @@ pub fn address_probe(
 /// Adapts a probe of the verify rule to the outside rule, which has its own interval and may only test the port.
 fn as_observed(
     own: &OwnApp,
-    reports: &Reports<'_>,
+    reports: &Reports,
     observation: &Observation,
     probe: WantedProbe,
 ) -> Option<WantedProbe> {

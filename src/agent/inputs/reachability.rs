@@ -100,7 +100,7 @@ impl Agent {
             return has_alarm.then_some(Reachability { verdict: Verdict::Reachable, warning: None });
         }
 
-        let reports = Reports::read(&app.name, own.policy.outside, self.membership.members());
+        let reports = &own.observer.0.as_ref()?.reports;
         // The complaint of a single observer is enough in two cases. If this is the only published server, the whole
         // site is at stake. And a pair of servers has no second observer.
         let is_only_server = own.policy.has_primary() && app.overall.desires(me);
@@ -110,7 +110,7 @@ impl Agent {
         } else {
             reports.verdict(me)
         };
-        Some(Reachability { verdict, warning: unreachable_text(me, own, &reports, instance) })
+        Some(Reachability { verdict, warning: unreachable_text(me, own, reports, instance) })
     }
 }
 
@@ -136,7 +136,7 @@ pub struct Unreached<'a> {
 }
 
 /// What the observers cannot reach of an instance that is up, if anything.
-pub fn unreached<'a>(reports: &'a Reports<'_>, instance: &Instance) -> Option<Unreached<'a>> {
+pub fn unreached<'a>(reports: &'a Reports, instance: &Instance) -> Option<Unreached<'a>> {
     if !instance.is_up() {
         return None;
     }

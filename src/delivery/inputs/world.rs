@@ -20,7 +20,7 @@ pub struct World<'a> {
     pub cluster: &'a str,
     /// The date in seconds since 1970, or 0 if it is unknown.
     pub unix_now: u64,
-    /// All members, including this node.
+    /// All members, including this node, sorted by name.
     pub members: &'a [&'a Member],
     pub apps: &'a [AppDecision],
     /// Whether the safety rules let this node change anything. The error names the rule that forbids it: the node has
@@ -119,7 +119,7 @@ impl<'a> World<'a> {
     }
 
     pub fn member(&self, node: &str) -> Option<&'a Member> {
-        self.members.iter().copied().find(|member| *member.name == *node)
+        Some(self.members[self.members.binary_search_by(|member| (*member.name).cmp(node)).ok()?])
     }
 
     pub fn is_running(&self, node: &str) -> bool {

@@ -7,6 +7,7 @@ use crate::safety::ranking::{Instance, Rank};
 use crate::safety::{AppPolicy, Decision};
 
 /// The servers that may get the visitors of `server`: the primary, and the others in the order in which DNS would get them.
+/// `all` is sorted by node.
 pub fn takers<'a>(
     server: &Instance,
     all: &'a [Instance],
@@ -21,17 +22,20 @@ pub fn takers<'a>(
         desired.chain(decision.backups.iter().map(|(address, _)| address)).map(|address| &address.node);
 
     let is_taker =
-        |other: &&Instance| takes_over(other, server) || (takes_writes(other) && other.node != server.node);
-    let mut rest = Vec::from_iter(all.iter().filter(is_taker).map(|other| &*other.node));
+        |other: &Instance| takes_over(other, server) || (takes_writes(other) && other.node != server.node);
+    // For each of `all`, whether it is a taker that is not in the list yet.
+    let mut is_due = Vec::from_iter(all.iter().map(is_taker));
 
-    // Move the takers from `rest` to the list in that order. Those that the order does not have come last.
+    // List the takers in that order. Those that the order does not have come last.
     let mut takers = Vec::new();
-    for next in first.map(|first| &first.node).into_iter().chain(ranked) {
-        if let Some(position) = rest.iter().position(|node| **node == **next) {
-            takers.push(rest.remove(position));
+    let rest = all.iter().map(|other| &other.node);
+    for next in first.map(|first| &first.node).into_iter().chain(ranked).chain(rest) {
+        if let Ok(index) = all.binary_search_by(|other| other.node.cmp(next))
+            && core::mem::take(&mut is_due[index])
+        {
+            takers.push(&*all[index].node);
         }
     }
-    takers.append(&mut rest);
     takers
 }
 

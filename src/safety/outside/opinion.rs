@@ -34,26 +34,31 @@ impl Opinion {
 }
 
 /// One entry of an observer's tag.
-pub(super) struct ObserverReport<'a> {
+pub(super) struct ObserverReport {
     /// The hash of the observed server's name; see [`id`].
     pub(super) id: u32,
     pub(super) opinion: Opinion,
-    pub(super) observer: &'a str,
+    pub(super) observer: Rc<str>,
 }
 
-impl<'a> ObserverReport<'a> {
+impl ObserverReport {
     /// Returns `None` for an entry that this version does not know.
-    pub(super) fn parse(observer: &'a str, entry: &str) -> Option<Self> {
+    pub(super) fn parse(observer: &Rc<str>, entry: &str) -> Option<Self> {
         // The hash has eight hexadecimal digits.
         let (id, opinion) = entry.split_at_checked(8)?;
-        Some(Self { id: u32::from_str_radix(id, 16).ok()?, opinion: Opinion::parse(opinion)?, observer })
+        Some(Self {
+            id: u32::from_str_radix(id, 16).ok()?,
+            opinion: Opinion::parse(opinion)?,
+            observer: observer.clone(),
+        })
     }
 }
 
 /// Whether an observer's `tag` says that `node` answers.
 pub fn has_answered(tag: &str, node: &str) -> bool {
     // The observer's name does not matter here, so it is left empty.
-    let mut reports = tag.split(',').filter_map(|entry| ObserverReport::parse("", entry));
+    let observer = "".into();
+    let mut reports = tag.split(',').filter_map(|entry| ObserverReport::parse(&observer, entry));
     reports.any(|report| report.id == id(node) && report.opinion == Opinion::Answers)
 }
 

@@ -14,8 +14,9 @@ use crate::safety::ranking::Instance;
 use crate::tags::Name;
 
 /// The opinions of all running observers of one app, sorted by server.
-pub struct Reports<'a> {
-    all: Vec<ObserverReport<'a>>,
+#[derive(Default)]
+pub struct Reports {
+    all: Vec<ObserverReport>,
     /// The opinions were dropped, because the port is closed on most servers.
     is_closed_by_choice: bool,
 }
@@ -33,9 +34,9 @@ pub enum Verdict {
     Remove,
 }
 
-impl<'a> Reports<'a> {
+impl Reports {
     /// Collects the opinions about the servers of `app` from the tags of the running `members`.
-    pub fn read(app: &str, outside: Option<Outside>, members: impl Iterator<Item = &'a Member>) -> Self {
+    pub fn read<'a>(app: &str, outside: Option<Outside>, members: impl Iterator<Item = &'a Member>) -> Self {
         let mut reports = Vec::new();
         let mut servers = Vec::new();
         // A member that is not `heard` runs only according to the state file, so its tags may be old.
@@ -46,7 +47,8 @@ impl<'a> Reports<'a> {
             servers.push(&*member.name);
         }
         reports.sort_by_key(|report| report.id);
-        reports.dedup_by_key(|report| (report.id, report.observer));
+        reports.dedup_by(|a, b| a.id == b.id && a.observer == b.observer);
+        reports.shrink_to_fit();
 
         let reports = Self { all: reports, is_closed_by_choice: false };
         if outside.is_some_and(|outside| outside.is_auto) && reports.are_most_closed(&servers) {
@@ -83,8 +85,9 @@ impl<'a> Reports<'a> {
 
     /// The verdict on `node`. One answer outweighs any number of failures.
     pub fn verdict(&self, node: &str) -> Verdict {
-        let has = |opinion| self.has(node, opinion);
-        let failures = self.about(node).filter(|report| report.opinion.is_failure()).count();
+        let reports = self.about(node);
+        let has = |opinion| reports.clone().any(|report| report.opinion == opinion);
+        let failures = reports.clone().filter(|report| report.opinion.is_failure()).count();
         if has(Opinion::Answers) || self.is_closed_by_choice {
             Verdict::Reachable
         } else if has(Opinion::Removed) || (failures >= OBSERVERS && has(Opinion::FailsWhileOthersAnswer)) {
@@ -108,8 +111,8 @@ impl<'a> Reports<'a> {
     }
 
     /// The name of the first observer that does not reach the server.
-    pub fn complaint(&self, node: &str) -> Option<&'a str> {
-        self.about(node).find(|report| report.opinion != Opinion::Answers).map(|report| report.observer)
+    pub fn complaint(&self, node: &str) -> Option<&str> {
+        self.about(node).find(|report| report.opinion != Opinion::Answers).map(|report| &*report.observer)
     }
 
     /// An address of the instance that one of its observers fails to reach, and none reaches.
@@ -129,9 +132,9 @@ impl<'a> Reports<'a> {
     }
 
     /// All opinions about `node`. The tags name a server by the hash `id`.
-    fn about(&self, node: &str) -> impl Iterator<Item = &ObserverReport<'a>> {
+    fn about(&self, node: &str) -> impl Iterator<Item = &ObserverReport> + Clone + use<'_> {
         let id = id(node);
         let first = self.all.partition_point(|report| report.id < id);
-        self.all.iter().skip(first).take_while(move |report| report.id == id)
+        self.all[first..].iter().take_while(move |report| report.id == id)
     }
 }

@@ -35,7 +35,10 @@ impl Instance {
                 withdrawn.extend(view::withdrawn_by(app, member));
             }
         }
-        found.sort_by(|a, b| a.node.cmp(&b.node));
+        // The member table is sorted already.
+        if !found.is_sorted_by(|a, b| a.node <= b.node) {
+            found.sort_by(|a, b| a.node.cmp(&b.node));
+        }
         // The sort is stable, so the first member that withdraws a node is the one reported.
         withdrawn.sort_by_key(|(node, _)| *node);
 

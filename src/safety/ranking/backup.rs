@@ -171,6 +171,8 @@ impl Backup {
                 in_order[place].push(address);
             }
         }
+        let backup_nodes = places.iter().filter(|(_, place)| !in_order[**place].is_empty());
+        decision.backup_nodes = backup_nodes.map(|(node, _)| node.clone()).collect();
         decision.backups = in_order.into_iter().flatten().map(explained).collect();
     }
 }

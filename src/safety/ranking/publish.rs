@@ -131,5 +131,13 @@ fn combine(first: Decision, second: Decision) -> Decision {
     };
     let (guard, until) = (first.guard.or(second.guard), earliest([first.until, second.until]));
     let held = [first.held, second.held].concat();
-    Decision { desired, guard, held, backups: first.backups, until, withdrawal: None }
+    Decision {
+        desired,
+        guard,
+        held,
+        backups: first.backups,
+        backup_nodes: first.backup_nodes,
+        until,
+        withdrawal: None,
+    }
 }

@@ -66,8 +66,8 @@ impl Ranking<'_> {
     /// its checks.
     pub(super) fn needs_probe_for_tags(&self, server: &Instance) -> bool {
         self.policy.verify.is_some()
-            && self.membership.member(&server.node).is_some_and(Member::has_overdue_tags)
             && self.assumed_addresses(server).is_some()
+            && self.membership.member(&server.node).is_some_and(Member::has_overdue_tags)
     }
 
     /// Case `missing-tags`: the addresses to assume for a server whose long tags have not arrived, so that its state is

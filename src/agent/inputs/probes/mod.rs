@@ -85,7 +85,7 @@ impl Agent {
     fn add_unreached_voters(&self, builder: ProbeBuilder<'_>, wanted: &mut Vec<WantedProbe>) {
         for entry in self.membership.join_entries() {
             let node = target_text(entry.target);
-            if self.member_at(&entry).is_none() && self.is_in_missing_half(&node) {
+            if entry.member.is_none() && self.is_in_missing_half(&node) {
                 let mut hosts = entry.addrs.iter().map(|addr| addr.ip().to_canonical());
                 let key = ProbeKey::node(&builder.app.name, &node.into(), Purpose::Failed);
                 wanted.extend(builder.probe(key, self.rules.started, &mut hosts));
