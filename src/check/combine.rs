@@ -45,7 +45,9 @@ impl App {
             lacks_text: self.checks().any(Schedule::lacks_text),
             is_closed: self.checks_not_up().any(found_port_closed),
             has_just_failed: self.has_just_failed(),
-            is_busy: self.checks().any(Schedule::was_busy),
+            is_overdue: self.checks().any(Schedule::is_overdue),
+            was_busy: self.checks().any(Schedule::was_busy),
+            is_busy: self.checks().any(Schedule::is_busy),
             trend: trend.unwrap_or_default(),
             ..self.findings
         }

@@ -8,7 +8,7 @@
 //! - `is_slow`: one of the recorded failures was a right answer that came too late.
 //! - `is_flaky`: the failures are so frequent that the app may be taken out for them.
 //!
-//! `is_busy` is separate: it only compares the time of a passed check with the usual one.
+//! `is_overdue`, `was_busy` and `is_busy` are separate: they only compare the time of a run with the usual one.
 
 use super::AppState;
 use crate::encoding::names::names;
@@ -43,7 +43,11 @@ pub struct Findings {
     pub is_closed: bool,
     /// The latest run of a check has failed. This includes the time just after a start, in which failures do not count.
     pub has_just_failed: bool,
+    /// A run has not timed out yet, but has been unanswered for so long that the app may hang.
+    pub is_overdue: bool,
     /// The last success of a check took much longer than usual, as it does under load.
+    pub was_busy: bool,
+    /// `was_busy` has been set within about the last minute. The other nodes are told only this, which changes less often.
     pub is_busy: bool,
     pub trend: Trend,
 }

@@ -1,4 +1,5 @@
-//! Notices that a check's listening socket has gone or is back, so that the check need not wait for its interval.
+//! Notices that a check's listening socket has gone or is back, or that connections pile up, so that the check need not wait
+//! for its interval.
 //!
 //! A *lookup* is the driver's question to the kernel whether a socket listens at an address. Its answer can only make a
 //! check run earlier. It never counts as a result of the check.
@@ -7,7 +8,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::App;
-use super::schedule::Schedule;
+use super::schedule::{Schedule, Step};
 use crate::time::Instant;
 
 /// The shortest time between two lookups.
@@ -40,6 +41,20 @@ impl App {
         for (config, check) in self.config.checks.iter().zip(&mut self.checks) {
             if config.listener == Some(addr) && check.listener.update(now, exists) {
                 check.schedule.run_early(now + delay, exists);
+            }
+        }
+    }
+
+    /// Whether a check wants to know how many connections wait at this machine's listening sockets.
+    pub fn wants_waiting_connections(&self, now: Instant) -> bool {
+        self.checks().any(|check| check.wants_count(now))
+    }
+
+    /// Takes that number. If it has grown, the app may hang, and the checks that have asked for it run early.
+    pub fn handle_waiting_connections(&mut self, now: Instant, waiting: u32) {
+        for check in &mut self.checks {
+            if check.schedule.handle_count(now, waiting) {
+                self.actions.push_back(check.action(Step::Start));
             }
         }
     }

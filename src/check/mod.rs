@@ -7,7 +7,7 @@
 //! - One attempt: [`attempt`] has its target and outcome. [`http`], [`https`] and [`redirect`] make the requests.
 //! - The app's state: `combine` joins the checks' results into [`Findings`], and `state` derives the reported state. `hold`
 //!   delays a return to up, and `grace` excuses failures during a start.
-//! - Influence from outside: `steering` is for the safety rules, and `listener` notices a closed socket early.
+//! - Influence from outside: `steering` is for the safety rules, and `listener` notices a closed or stuck socket early.
 //! - Further tests: [`version`] reads the site's release. [`names`] and `certificates` test its certificates.
 //! - Reports: `summary`, [`cause`] and `failed_time`.
 
@@ -185,8 +185,10 @@ impl App {
     pub fn next_deadline(&self) -> Option<Instant> {
         // Besides the checks, three things end by time: the hold, an operator's override, and the time for which a
         // failing app counts as strained rather than broken.
-        let checks =
-            self.checks.iter().chain(&self.retired).map(|check| Some(check.schedule.next_deadline()));
+        let checks = self.checks.iter().chain(&self.retired).map(|AppCheck { schedule, .. }| {
+            let step_at = schedule.next_deadline();
+            Some(schedule.end_of_pace().map_or(step_at, |end| end.min(step_at)))
+        });
         earliest(checks.chain([self.hold.next_deadline(), self.forced_until(), self.strain_until()]))
     }
 

@@ -4,9 +4,15 @@
 //! The *hold* is the time for which a recovered app still counts as down. It grows with each *flap*, an outage soon after
 //! another.
 
+use core::time::Duration;
+
 use super::App;
 use super::hold::Hold;
 use crate::time::Instant;
+
+/// How late the event loop may wake up without disturbing a run. A run takes about four wake-ups, which together must stay
+/// below the 0.5 s that make it slow.
+const LATENESS_MAX: Duration = Duration::from_millis(100);
 
 impl App {
     /// Sets whether a late answer would keep the server in DNS. If so, the checks may wait longer than `timeout` for
@@ -22,6 +28,23 @@ impl App {
     pub fn set_hurried(&mut self, now: Instant, is_hurried: bool) {
         for check in &mut self.checks {
             check.schedule.set_hurried(now, is_hurried);
+        }
+    }
+
+    /// Sets whether the checks look out for a hang, because the hand-over could then begin before one has timed out.
+    pub fn set_watched(&mut self, is_watched: bool) {
+        for check in &mut self.checks {
+            check.schedule.set_watched(is_watched);
+        }
+    }
+
+    /// Reports that the event loop has woken up `late`. If that is much, the time of the current runs is partly this
+    /// node's own wait for the CPU, and says nothing about the app.
+    pub fn handle_lateness(&mut self, now: Instant, late: Duration) {
+        if late > LATENESS_MAX {
+            for check in &mut self.checks {
+                check.schedule.handle_late_loop(now);
+            }
         }
     }
 

@@ -188,7 +188,8 @@ impl Driver {
         self.backlog.datagrams = errors < PACKETS_PER_TURN;
     }
 
-    /// Tells the agent whether the ports that it asks about have a listening socket, so that it can run a check early.
+    /// Tells the agent whether the ports that it asks about have a listening socket, and how many connections wait to
+    /// be accepted, so that it can run a check early.
     fn look_up_listeners(&mut self, now: Instant) {
         while let (Some(listeners), Some(addr)) = (&self.listeners, self.agent.poll_listener(now)) {
             // A check of `localhost` tries 127.0.0.1 and then ::1, so a listener on ::1 counts too. That is done for
@@ -196,6 +197,11 @@ impl Driver {
             let exists = listeners.exists(addr)
                 || (addr.ip().is_loopback() && listeners.exists((Ipv6Addr::LOCALHOST, addr.port()).into()));
             self.agent.handle_listener(now, addr, exists);
+            self.perform_actions(now);
+        }
+        if self.listeners.is_some() && self.agent.wants_waiting_connections(now) {
+            let waiting = net::accept_queues::waiting_connections(&mut self.scratch);
+            self.agent.handle_waiting_connections(now, waiting);
             self.perform_actions(now);
         }
     }

@@ -26,12 +26,17 @@ pub struct Lateness {
 }
 
 impl Lateness {
+    /// The lateness of an input that arrives at `now` and is not recorded yet, however small it is.
+    pub fn of_input(&self, now: Instant, deadline: Option<Instant>) -> Duration {
+        // The last input may have moved a deadline into the past. The time before that input does not count.
+        deadline.map_or(Duration::ZERO, |deadline| now.since(deadline.max(self.last_input)))
+    }
+
     /// Records an input that arrives at `now`, when the loop should have woken by `deadline`. Returns the lateness if
     /// it exceeds [`LATE`]. Of several inputs at the same instant, only the first returns it.
     pub fn note(&mut self, now: Instant, deadline: Option<Instant>) -> Option<Duration> {
-        // The last input may have moved a deadline into the past. The time before that input does not count.
-        let last = core::mem::replace(&mut self.last_input, now);
-        let late = now.since(deadline?.max(last));
+        let late = self.of_input(now, deadline);
+        self.last_input = now;
         if late.is_zero() {
             return None;
         }

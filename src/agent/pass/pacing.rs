@@ -25,6 +25,7 @@ const IDLE_PAUSE_MAX: Duration = Duration::from_secs(2);
 impl Agent {
     /// Runs before each input, and detects a stalled event loop.
     pub(crate) fn before_input(&mut self, now: Instant) {
+        self.report_lateness_to_checks(now);
         // `late` is the time by which the driver has overrun the last deadline. Short delays give `None`.
         if let Some(late) = self.lateness.note(now, self.lateness.deadline.get()) {
             // After a stall, this node's view of the others may be out of date, which the safety rules must know.

@@ -41,7 +41,7 @@ impl Schedule {
             was_down: self.streak.state == AppState::Down,
         };
         if outcome.passed() {
-            self.note_right_answer(&outcome, took);
+            self.note_right_answer(&outcome);
         }
         if run.is_late {
             outcome = Outcome::Fail(format!("slower than {}", duration::exact(self.config.timeout)).into());
@@ -66,11 +66,11 @@ impl Schedule {
             self.loss.extend_failure(now, PATIENCE_MAX);
         }
         self.last = Some((now, outcome));
+        self.hang_watch.has_counted = false;
     }
 
     /// Notes what a right answer shows, even a late one.
-    fn note_right_answer(&mut self, outcome: &Outcome, took: Duration) {
-        self.latency.add(took, self.config.timeout);
+    fn note_right_answer(&mut self, outcome: &Outcome) {
         // Status 429 passes without showing the page, so it says nothing about the expected text.
         if !outcome.remarks().is_rate_limited {
             self.lacks_text = outcome.remarks().lacks_text;

@@ -109,10 +109,16 @@ impl Schedule {
         self.is_hurried = is_hurried;
     }
 
-    /// Brings the next run forward to this time, unless one is under way.
+    /// Brings the next run forward to this time, unless one is under way. A run that has started early stands for the
+    /// next one, so it becomes due by this time.
     pub fn run_by(&mut self, time: Instant) {
-        if let RunPhase::Waiting { run_at } = &mut self.phase {
-            *run_at = time.min(*run_at);
+        match &mut self.phase {
+            RunPhase::Waiting { run_at } => *run_at = time.min(*run_at),
+            RunPhase::Running { started, due_at, give_up_at, .. } if time.max(*started) < *due_at => {
+                *due_at = time.max(*started);
+                *give_up_at = *due_at + self.config.timeout;
+            }
+            _ => {}
         }
     }
 }

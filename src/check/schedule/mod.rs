@@ -3,11 +3,13 @@
 //!
 //! - `intervals`: when the next run starts.
 //! - `patience`: how long a run may take.
+//! - `hangs`: how a hang shows before a run has timed out.
 //! - `counting`: how the outcome of a run is recorded.
 //! - `streak`: how passes and failures in a row make the check up or down.
 //! - `results`: what the app can ask about the results, and how it resets them.
 
 mod counting;
+mod hangs;
 mod intervals;
 mod patience;
 mod results;
@@ -17,11 +19,12 @@ use core::time::Duration;
 
 use super::CheckConfig;
 use super::attempt::Outcome;
-use super::latency::Latency;
+use super::latency::{Latency, Pace};
 use super::loss::LossMeter;
 use super::score::Score;
 use crate::rng::Rng;
 use crate::time::{Instant, duration};
+use hangs::HangWatch;
 use patience::Patience;
 use streak::Streak;
 
@@ -43,6 +46,8 @@ pub struct Schedule {
     is_confirming: bool,
     /// Decides whether a run may wait beyond its `timeout` for a late answer.
     patience: Patience,
+    /// Decides whether a run may start early, or become overdue.
+    hang_watch: HangWatch,
 
     /// How the last run ended, and when.
     last: Option<(Instant, Outcome)>,
@@ -50,7 +55,7 @@ pub struct Schedule {
     streak: Streak,
     /// When the current failures probably began: halfway between the last pass and the result after it.
     failing_since: Option<Instant>,
-    /// Tells whether the last pass took much longer than usual.
+    /// Tells whether a run takes much longer than usual.
     latency: Latency,
     /// Judges the failures that do not come in a row, and knows whether the app has given a right answer lately.
     score: Score,
@@ -80,8 +85,9 @@ pub enum Step {
 enum RunPhase {
     /// Between two runs.
     Waiting { run_at: Instant },
-    /// A run is under way. It counts as failed at `give_up_at`.
-    Running { started: Instant, give_up_at: Instant },
+    /// A run is under way. It counts as failed at `give_up_at`. `due_at` is the same as `started`, unless the run has
+    /// started early to look for a hang.
+    Running { started: Instant, due_at: Instant, give_up_at: Instant, pace: Pace },
     /// The program was aborted, but has not exited yet. It is killed at `kill_at`. The next run is due at `next_at`.
     Ending { kill_at: Instant, next_at: Instant },
     /// The program was killed, but has not exited yet. If it is still there at `missed_at`, that counts as a failed run.
@@ -102,6 +108,7 @@ impl Schedule {
             is_hurried: false,
             is_confirming: false,
             patience: Patience::default(),
+            hang_watch: HangWatch::default(),
             last: None,
             streak: Streak::default(),
             failing_since: None,
@@ -119,7 +126,7 @@ impl Schedule {
         self.config = bounded(config);
         match &mut self.phase {
             RunPhase::Waiting { run_at } => *run_at = (*run_at).min(now + self.config.interval),
-            RunPhase::Running { started, give_up_at } => *give_up_at = *started + self.config.timeout,
+            RunPhase::Running { due_at, give_up_at, .. } => *give_up_at = *due_at + self.config.timeout,
             RunPhase::Ending { next_at, .. } | RunPhase::Killed { next_at, .. } => {
                 *next_at = (*next_at).min(now + self.config.interval);
             }
@@ -129,19 +136,25 @@ impl Schedule {
     /// Returns a step that is due. Call it until it returns `None`. `failures_count` is false while the app is
     /// starting (the setting `grace`).
     pub fn handle_timeout(&mut self, now: Instant, failures_count: bool) -> Option<Step> {
+        self.update_pace(now);
         if now < self.next_deadline() {
             return None;
         }
         match self.phase {
             RunPhase::Waiting { .. } => {
                 let limit = self.patience.time_limit(now, &self.config, &self.streak, &self.score);
-                self.phase = RunPhase::Running { started: now, give_up_at: now + limit };
+                self.phase = RunPhase::Running {
+                    started: now,
+                    due_at: now,
+                    give_up_at: now + limit,
+                    pace: Pace::Usual,
+                };
                 self.score.handle_run_start(now, &self.config);
                 Some(Step::Start)
             }
-            RunPhase::Running { .. } => {
+            RunPhase::Running { due_at, give_up_at, .. } => {
                 let reason = format!("no answer within {}", duration::exact(self.config.timeout));
-                self.count(now, Outcome::Fail(reason.into()), self.time_limit(), failures_count);
+                self.count(now, Outcome::Fail(reason.into()), give_up_at.since(due_at), failures_count);
                 self.abort(now)
             }
             RunPhase::Ending { next_at, .. } => {
@@ -167,19 +180,30 @@ impl Schedule {
     /// Handles the end of a run. After [`Step::Abort`] the outcome is ignored, because the timeout was already
     /// counted.
     pub fn handle_report(&mut self, now: Instant, outcome: Outcome, failures_count: bool) {
+        if let RunPhase::Running { started, pace, .. } = self.phase
+            && outcome.passed()
+        {
+            self.latency.add(started, now, pace);
+        }
         match self.phase {
             RunPhase::Waiting { .. } => {}
+            // An early run has ended before it was due, and is not counted.
+            RunPhase::Running { due_at, .. } if now < due_at => {
+                self.phase = RunPhase::Waiting { run_at: due_at }
+            }
             RunPhase::Running { .. } if self.needs_confirmation(&outcome) => {
                 self.is_confirming = true;
                 self.phase = RunPhase::Waiting { run_at: now };
             }
-            RunPhase::Running { started, .. } => {
+            RunPhase::Running { started, due_at, .. } => {
+                // An early run that fails counts like the regular one. A right answer is judged by its whole time.
+                let began = if outcome.passed() { started } else { due_at };
                 // If picored itself was stalled, the answer may have waited for it. That does not make it late.
-                let took = now.since(started).min(self.time_limit());
+                let took = now.since(began).min(self.time_limit());
                 let is_prompt = outcome.was_tried() && took <= self.config.timeout;
                 self.count(now, outcome, took, failures_count);
 
-                let run_at = self.next_run_after_result(started, now, is_prompt);
+                let run_at = self.next_run_after_result(due_at, now, is_prompt);
                 self.phase = RunPhase::Waiting { run_at };
             }
             RunPhase::Ending { next_at, .. } | RunPhase::Killed { next_at, .. } => {
@@ -199,8 +223,8 @@ impl Schedule {
 
     /// Aborts the current run without counting it. Returns `None` if there is nothing to abort.
     pub fn abort(&mut self, now: Instant) -> Option<Step> {
-        let RunPhase::Running { started, .. } = self.phase else { return None };
-        let next_at = self.next_run(started, now);
+        let RunPhase::Running { due_at, .. } = self.phase else { return None };
+        let next_at = self.next_run(due_at, now);
         // A program has to be waited for; a connection is gone at once.
         self.phase = match self.config.target.is_child() {
             true => RunPhase::Ending { kill_at: now + KILL_AFTER, next_at },
@@ -231,7 +255,7 @@ impl Schedule {
     /// How long the current run may take.
     pub fn time_limit(&self) -> Duration {
         match self.phase {
-            RunPhase::Running { started, give_up_at } => give_up_at.since(started),
+            RunPhase::Running { started, give_up_at, .. } => give_up_at.since(started),
             _ => self.config.timeout,
         }
     }

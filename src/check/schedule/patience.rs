@@ -108,8 +108,8 @@ impl Schedule {
 
     /// Lets the current run wait no longer than its `timeout`.
     pub fn end_patience(&mut self, now: Instant) {
-        if let RunPhase::Running { started, give_up_at } = &mut self.phase {
-            *give_up_at = (*started + self.config.timeout).max(now).min(*give_up_at);
+        if let RunPhase::Running { due_at, give_up_at, .. } = &mut self.phase {
+            *give_up_at = (*due_at + self.config.timeout).max(now).min(*give_up_at);
         }
     }
 }

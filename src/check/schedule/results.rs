@@ -66,6 +66,11 @@ impl Schedule {
         self.latency.is_high()
     }
 
+    /// Whether a pass has taken much longer than usual within about the last minute.
+    pub(in crate::check) fn is_busy(&self) -> bool {
+        self.latency.is_busy()
+    }
+
     pub(in crate::check) fn score(&self) -> &Score {
         &self.score
     }

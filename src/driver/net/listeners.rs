@@ -9,9 +9,9 @@ use rustix::net::{
 };
 
 /// linux/sock_diag.h: the type of the request, and of a reply that describes a socket.
-const SOCK_DIAG_BY_FAMILY: u16 = 20;
+pub(super) const SOCK_DIAG_BY_FAMILY: u16 = 20;
 /// A `nlmsghdr` (linux/netlink.h) and an `inet_diag_req_v2` (linux/inet_diag.h).
-const REQUEST_SIZE: usize = 16 + 56;
+pub(super) const REQUEST_SIZE: usize = 16 + 56;
 const NLM_F_REQUEST: u16 = 1;
 const IPPROTO_TCP: u8 = 6;
 
@@ -22,9 +22,7 @@ impl Listeners {
     /// Opens the netlink socket, and tests it by asking for `known`, the address of a listener that exists. Returns
     /// `None` if the test fails, which means that netlink is forbidden or the kernel module `tcp_diag` is missing.
     pub fn open(known: SocketAddr) -> Option<Self> {
-        let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK; // the kernel answers synchronously
-        let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, Some(netlink::SOCK_DIAG));
-        socket.ok().map(Self).filter(|listeners| listeners.exists(known))
+        open_socket().map(Self).filter(|listeners| listeners.exists(known))
     }
 
     /// Whether a connection to `addr` would find a listener, including one on a wildcard address.
@@ -38,17 +36,30 @@ impl Listeners {
     }
 }
 
-/// Builds the request for the listener at `addr`. Without `NLM_F_DUMP`, the kernel looks up this one socket as it does
-/// for a packet, instead of listing all.
-fn request(addr: SocketAddr) -> [u8; REQUEST_SIZE] {
-    let family = if addr.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
+/// Opens a netlink socket for sock_diag.
+pub(super) fn open_socket() -> Option<OwnedFd> {
+    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK; // the kernel answers synchronously
+    socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, Some(netlink::SOCK_DIAG)).ok()
+}
+
+/// Builds a request about the TCP sockets of `family`, in which all other fields are zero.
+pub(super) fn empty_request(family: AddressFamily, flags: u16) -> [u8; REQUEST_SIZE] {
     let mut bytes = [0; REQUEST_SIZE];
     // The header: the length, the type and the flags.
     bytes[..4].copy_from_slice(&(REQUEST_SIZE as u32).to_ne_bytes());
     bytes[4..6].copy_from_slice(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
-    bytes[6..8].copy_from_slice(&NLM_F_REQUEST.to_ne_bytes());
-    // The request: the family and the protocol, and then the local port and address of the wanted socket.
+    bytes[6..8].copy_from_slice(&(NLM_F_REQUEST | flags).to_ne_bytes());
+    // The request begins with the family and the protocol.
     bytes[16..18].copy_from_slice(&[family.as_raw() as u8, IPPROTO_TCP]);
+    bytes
+}
+
+/// Builds the request for the listener at `addr`. Without `NLM_F_DUMP`, the kernel looks up this one socket as it does
+/// for a packet, instead of listing all.
+fn request(addr: SocketAddr) -> [u8; REQUEST_SIZE] {
+    let family = if addr.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
+    let mut bytes = empty_request(family, 0);
+    // The local port and address of the wanted socket.
     bytes[24..26].copy_from_slice(&addr.port().to_be_bytes()); // idiag_sport
     match addr.ip() {
         IpAddr::V4(ip) => bytes[28..32].copy_from_slice(&ip.octets()), // idiag_src

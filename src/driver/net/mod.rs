@@ -5,10 +5,11 @@
 //! | `sockets`, `datagrams` | The gossip port's sockets. |
 //! | `source_address` | When packets can leave from the advertised address. |
 //! | `advertise` | Which address to advertise. |
-//! | `routes`, `listeners` | What the kernel knows about routes and listening sockets. |
+//! | `routes`, `listeners`, `accept_queues` | What the kernel knows about routes and listening sockets. |
 //! | `request` | A blocking connection for one HTTP request. |
 //! | `syscalls`, `errors` | Creates and connects sockets, and classifies their errors. |
 
+pub(super) mod accept_queues;
 pub mod advertise;
 mod datagrams;
 mod errors;

@@ -12,7 +12,7 @@ mod takers;
 use core::time::Duration;
 
 use super::{AppPolicy, Decision};
-use crate::check::Findings;
+use crate::check::{AppState, Findings};
 use crate::encoding::names::names;
 use crate::safety::ranking::{Instance, Verdict};
 pub use fitness::{is_out, is_primary, refuses_writes, takes_over, takes_writes};
@@ -74,7 +74,7 @@ pub const LAST_VISITORS: Duration = Duration::from_secs(24 * 3_600);
 ///
 /// Unlike a DNS record, a mark can be undone at once. So one sudden failure is enough to pass visitors on while another
 /// server is healthy. A busy server, whose last passed check took much longer than usual, waits until it counts as down,
-/// because its visitors would overload the next one.
+/// because its visitors would overload the next one. A check that is overdue may be enough too, see [`may_hand_over_early`].
 pub fn mark(
     server: &Instance,
     Local { checks, has_visitors }: Local,
@@ -93,15 +93,36 @@ pub fn mark(
         return if has_visitors || checks.has_just_failed { Mark::Doubt } else { Mark::Standby };
     }
 
-    let has_failed_suddenly = checks.has_just_failed && !checks.is_busy;
-    if has_failed_suddenly && has_healthy_peer(server, all) && !must_keep_visitors(server, policy) {
+    let has_failed_suddenly = checks.has_just_failed && !checks.was_busy;
+    let seems_to_hang = checks.is_overdue && may_hand_over_early(server, checks, all, policy);
+    if seems_to_hang || (has_failed_suddenly && can_pass_visitors_on(server, all, policy)) {
         Mark::Doubt
     } else {
         Mark::In
     }
 }
 
-/// Whether another server is well and free of strain, and its last check has neither failed nor been slow.
+/// Whether an overdue check, which has not timed out yet, is enough for `server` to pass its visitors on.
+///
+/// The check may still pass, so this asks for more than a failure does. No check of the last minute may have been slow,
+/// which limits the false alarms to one a minute. And the site must have no primary, because a standby would refuse the
+/// writes that a slow primary still takes.
+pub fn may_hand_over_early(
+    server: &Instance,
+    checks: Findings,
+    all: &[Instance],
+    policy: &AppPolicy,
+) -> bool {
+    let was_well = checks.state == AppState::Up && !checks.has_just_failed && !checks.is_busy;
+    was_well && !is_out(server) && !policy.has_primary() && can_pass_visitors_on(server, all, policy)
+}
+
+/// Whether `server` may pass its visitors on before it counts as down.
+fn can_pass_visitors_on(server: &Instance, all: &[Instance], policy: &AppPolicy) -> bool {
+    has_healthy_peer(server, all) && !must_keep_visitors(server, policy)
+}
+
+/// Whether another server is well and free of strain, has passed its last check, and is not busy.
 fn has_healthy_peer(server: &Instance, all: &[Instance]) -> bool {
     let mut others = all.iter().filter(|other| other.node != server.node);
     others.any(|other| other.verdict() == Verdict::Well && other.is_sound() && other.strain().is_none())

@@ -84,12 +84,12 @@ impl Instance {
         self.is_good() && self.verdict().fails_some_requests()
     }
 
-    /// Whether the server is *sound*: it has the best rank, and its last check has passed in about the usual time.
+    /// Whether the server is *sound*: it has the best rank, has passed its last check, and is not busy.
     pub fn is_sound(&self) -> bool {
         self.verdict().rank() == Rank::Well && !self.is_wavering()
     }
 
-    /// Whether it counts as up, but its last check has failed or was slow.
+    /// Whether it counts as up, but is busy or has failed its last check.
     pub(super) fn is_wavering(&self) -> bool {
         self.is_good()
             && matches!(self.report.latest, Some(Latest::JustFailed | Latest::Failing | Latest::Busy))

@@ -50,7 +50,7 @@ impl Site<'_> {
 
         let is_short = !can_do_without(server, self.instances, policy, &counts);
         let is_strained = |other: &Instance| other.strain().is_some();
-        // A server has no room for more visitors if it is under strain, or its last check has failed or was slow
+        // A server has no room for more visitors if it is under strain, is busy, or has failed its last check
         // (`is_wavering`).
         let has_no_room =
             |other: &Instance| other.node == server.node || is_strained(other) || other.is_wavering();

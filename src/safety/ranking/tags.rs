@@ -32,7 +32,7 @@ names! {
     pub enum Latest {
         /// The server does not count as down, but its last check has failed.
         JustFailed = "pending",
-        /// The server counts as well, but its last check took much longer than usual.
+        /// The server counts as well, but a check of the last minute took much longer than usual.
         Busy = "busy",
         /// The server is down, and has had a success within the last 60 s.
         JustDown = "just-down",

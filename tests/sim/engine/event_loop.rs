@@ -255,6 +255,9 @@ impl World {
         while let Some(addr) = agent.poll_listener(now) {
             agent.handle_listener(now, addr, self.nodes[index].listens(addr));
         }
+        if agent.wants_waiting_connections(now) {
+            agent.handle_waiting_connections(now, self.nodes[index].waiting_connections(now));
+        }
         loop {
             buffer.clear();
             while let Some(to) = agent.poll_transmit(now, &mut buffer) {

@@ -208,6 +208,8 @@ pub struct Node {
     pub failure_share: f64,
     /// How long they take for an answer, without any load.
     pub slowness: Duration,
+    /// Its apps accept connections even while they hang or are slow, so none wait in the kernel.
+    pub always_accepts: bool,
     /// The content of the apps' version file.
     pub site_version: &'static str,
     /// The content that its picored has last read there, and since when.
@@ -332,6 +334,7 @@ impl Node {
             edited_at: Instant::ZERO,
             failure_share: 0.0,
             slowness: Duration::ZERO,
+            always_accepts: false,
             site_version: "one",
             read_version: ("one", Instant::ZERO),
             queue: Queue::default(),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use picored::agent::AttemptId;
 use picored::check::attempt::{Outcome, Remarks, Target};
+use picored::time::Instant;
 
 use crate::engine::event_loop::What;
 use crate::engine::net::INTERNET;
@@ -185,6 +186,16 @@ impl crate::engine::node::Node {
     /// Whether the kernel would find a listener at this port.
     pub fn listens(&self, addr: SocketAddr) -> bool {
         self.health.get(usize::from(addr.port() - APP_PORT)).is_some_and(|health| *health != Health::Down)
+    }
+
+    /// How many connections wait to be accepted. While an app hangs, the number only grows.
+    pub fn waiting_connections(&self, now: Instant) -> u32 {
+        let backlog = match self.health.contains(&Health::Hang) {
+            _ if self.always_accepts => Duration::ZERO,
+            true => now.since(Instant::ZERO),
+            false => self.queue.wait + self.slowness,
+        };
+        (backlog.as_millis() / 100) as u32
     }
 
     /// Returns the result of a local check, or `None` if it hangs.

@@ -81,6 +81,12 @@ impl World {
     }
 }
 
+/// Whether n1 says this about its latest checks.
+pub fn reports(world: &World, latest: &str) -> bool {
+    let agent = world.node("n1").agent.as_ref().expect("it runs");
+    agent.membership().member("n1").expect("itself").tags().all().any(|tag| tag == ("w.l.web", latest))
+}
+
 pub fn cluster(seed: u64) -> World {
     at_rest(World::new(seed).nodes(3).with(|settings| {
         *settings = readme::settings(false);
@@ -109,7 +115,9 @@ fn the_first_failed_check_passes_the_visitors_on_and_the_next_pass_ends_that() {
             world.always("DNS stays", |world| world.outside.records("web").len() == 3);
 
             world.set_health("n1", "web", health);
-            world.expect_within(secs(limit), "the mark", |world| world.node("n1").marks.passes);
+            // A hang has its mark before the check has failed, see `hangs.rs`.
+            world.expect_within(secs(limit), "a failed check", |world| reports(world, "pending"));
+            world.expect_within(millis(500), "the mark", |world| world.node("n1").marks.passes);
             assert!(!world.node("n1").marks.is_out);
             world.set_health("n1", "web", Health::Up);
             world.expect_within(secs(7), "no mark", |world| !world.node("n1").marks.passes);

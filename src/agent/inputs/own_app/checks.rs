@@ -43,6 +43,14 @@ impl Agent {
         self.removed_apps.retain(|own| !own.checks.is_idle());
     }
 
+    /// Tells the checks if the input at `now` comes late, so that they do not take that for a slow app.
+    pub(crate) fn report_lateness_to_checks(&mut self, now: Instant) {
+        let late = self.lateness.of_input(now, self.lateness.deadline.get());
+        for own in &mut self.apps {
+            own.checks.handle_lateness(now, late);
+        }
+    }
+
     /// Gives the outcome of an attempt to the check or probe that has asked for it.
     pub(crate) fn attempt_ended(&mut self, now: Instant, owner: Owner, outcome: Outcome) {
         match owner {

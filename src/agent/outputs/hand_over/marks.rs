@@ -8,7 +8,9 @@ use crate::agent::OwnApp;
 use crate::control::children::marks::SiteMarks;
 use crate::delivery::AppDecision;
 use crate::encoding::hash::Fnv;
-use crate::safety::hand_over::{LAST_VISITORS, Local, Mark, mark, refuses_writes, takers};
+use crate::safety::hand_over::{
+    LAST_VISITORS, Local, Mark, mark, may_hand_over_early, refuses_writes, takers,
+};
 use crate::time::Instant;
 
 /// The state of the child that writes the marks.
@@ -91,6 +93,10 @@ impl HandOver {
         // The mark `Out` makes the web server hand all visitors over.
         let mark = mark(local, facts, &app.instances, &own.policy, &app.overall);
         let was_out = core::mem::replace(&mut own.hand_over.is_out, mark == Mark::Out);
+        // Looking out for a hang costs extra runs, so the checks do it only while that could change the mark.
+        let works = own.hand_over.protection.works();
+        own.checks
+            .set_watched(works && may_hand_over_early(local, facts.checks, &app.instances, &own.policy));
 
         // Of an app with read-only standbys, every server but the primary is a standby.
         let is_standby = own.policy.has_read_only_standby() && !local.is_only_writer;

@@ -2,10 +2,13 @@
 //! `tools/web/hand_over/`.
 //!
 //! This file takes the children's results, `marks.rs` decides the marks, and `schedule.rs` has the time of the next test.
+//! `hangs.rs` helps the checks to notice a hang early.
+//!
 //! A test runs more often while a site *needs watching*: it has a fault, or its visitors are handed over right now. On a
 //! read-only standby the test also tries a write. The web server's refusal is the *proof* that the standby needs before it
 //! may be published.
 
+mod hangs;
 mod marks;
 mod schedule;
 
