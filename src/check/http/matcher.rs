@@ -1,6 +1,7 @@
 //! Tests whether an HTTP body is as a check expects, for example whether it contains `</html>`. The body may be large and
 //! arrives in pieces, so each piece is looked at once and then dropped.
 
+use super::search::Search;
 use crate::check::attempt::{Body, clean};
 use crate::check::version::Digest;
 use crate::limits::HTTP_BODY_MAX;
@@ -75,10 +76,12 @@ impl Matcher {
             Expectation::Contains(search) if search.found() => Ok(()),
             Expectation::Contains(search) if self.seen >= HTTP_BODY_MAX => Err(format!(
                 "{} is not in the first {} MiB; check a smaller page",
-                quoted(&search.needle),
+                quoted(search.needle()),
                 HTTP_BODY_MAX >> 20
             )),
-            Expectation::Contains(search) => Err(format!("body does not contain {}", quoted(&search.needle))),
+            Expectation::Contains(search) => {
+                Err(format!("body does not contain {}", quoted(search.needle())))
+            }
             Expectation::Equals { text, matched } if *matched == text.len() => Ok(()),
             Expectation::Equals { text, .. } => Err(differs(text)),
         }
@@ -100,54 +103,3 @@ fn quoted(text: &str) -> String {
 
 /// The most characters of the expected text that an error message quotes.
 const QUOTED_MAX: usize = 40;
-
-/// Finds a text in pieces of a body without keeping them (Knuth, Morris, Pratt 1977).
-struct Search {
-    /// The text to find.
-    needle: Box<str>,
-    /// For each prefix of the needle, the length of its longest proper prefix that is also a suffix.
-    fallback: Box<[u32]>,
-    /// How many bytes at the start of the needle match the end of the input so far.
-    matched: usize,
-}
-
-impl Search {
-    fn new(needle: &str) -> Self {
-        let bytes = needle.as_bytes();
-        let mut search = Self { needle: needle.into(), fallback: vec![0; bytes.len()].into(), matched: 0 };
-        // Build `fallback` by searching the needle in itself, from its second byte on.
-        for (i, &byte) in bytes.iter().enumerate().skip(1) {
-            search.step(byte);
-            // The size limit of the configuration keeps this within `u32`.
-            search.fallback[i] = search.matched as u32;
-        }
-        search.matched = 0;
-        search
-    }
-
-    fn found(&self) -> bool {
-        self.matched == self.needle.len()
-    }
-
-    /// Returns true once the needle has been found.
-    fn feed(&mut self, data: &[u8]) -> bool {
-        for &byte in data {
-            if self.found() {
-                break;
-            }
-            self.step(byte);
-        }
-        self.found()
-    }
-
-    /// Consumes one byte. The needle must not have been found yet.
-    fn step(&mut self, byte: u8) {
-        let bytes = self.needle.as_bytes();
-        while self.matched > 0 && bytes.get(self.matched) != Some(&byte) {
-            self.matched = self.fallback.get(self.matched - 1).map_or(0, |&len| len as usize);
-        }
-        if bytes.get(self.matched) == Some(&byte) {
-            self.matched += 1;
-        }
-    }
-}

@@ -5,12 +5,14 @@
 //! read, so that the server can finish writing it, but no longer than [`rest_limit`] allows. Bodies are not stored.
 //! Redirects are left to the caller.
 //!
-//! `request` writes the request. `head` and `framing` parse the response, and `verdict` judges it with the `matcher`.
+//! `request` writes the request. `head` and `framing` parse the response, and `verdict` judges it with the `matcher`,
+//! which uses `search` to find a text.
 
 mod framing;
 mod head;
 mod matcher;
 mod request;
+mod search;
 mod verdict;
 
 use core::time::Duration;
@@ -119,7 +121,7 @@ impl Exchange {
     fn feed_head(&mut self, mut data: &[u8]) -> Option<Outcome> {
         while let ResponsePhase::Head { buffered, interim_len } = &mut self.phase {
             let room = HTTP_HEAD_MAX.saturating_sub(*interim_len + buffered.len());
-            let (head, rest) = data.split_at(room.min(data.len()));
+            let (head, rest) = data.split_at(room.min(HEAD_STEP).min(data.len()));
             buffered.extend_from_slice(head);
             data = rest;
             match parse_head(buffered) {
@@ -127,7 +129,8 @@ impl Exchange {
                 Ok(None) if *interim_len + buffered.len() >= HTTP_HEAD_MAX => {
                     self.phase = fail("answer's head too long")
                 }
-                Ok(None) => return None,
+                Ok(None) if data.is_empty() => return None,
+                Ok(None) => {}
                 Ok(Some(head)) if is_interim(head.code) => {
                     buffered.drain(..head.len);
                     *interim_len += head.len;
@@ -137,7 +140,7 @@ impl Exchange {
                     self.location = head.location;
                     self.phase = self.after_head(head.code, head.framing);
                     // Feed no bytes first, because a response without a body is already complete. Then feed the bytes
-                    // that were buffered behind the head, and last those that did not fit into the buffer.
+                    // that were buffered behind the head, and last those that were not buffered.
                     return self.feed(&[]).or_else(|| self.feed(&body)).or_else(|| self.feed(data));
                 }
             }
@@ -160,6 +163,10 @@ pub fn rest_limit(left: Duration) -> Duration {
 fn fail(reason: &str) -> ResponsePhase {
     ResponsePhase::Done(Outcome::NoStatus(reason.into()))
 }
+
+/// How many bytes are buffered at a time while the end of the head is unknown. Most heads are shorter, and the body that
+/// arrives with them need not be copied.
+const HEAD_STEP: usize = 1024;
 
 /// The longest wait for the rest of an answer. An endless page must not hold up its check.
 const REST_MAX: Duration = Duration::from_secs(1);

@@ -151,6 +151,16 @@ fn the_size_of_a_head_is_limited() {
 }
 
 #[test]
+fn a_head_may_end_anywhere_in_a_long_piece() {
+    let body = "0123456789".repeat(HEAD_STEP / 8);
+    for len in 0..2 * HEAD_STEP {
+        let head = format!("X: {}\r\n\r\n", "x".repeat(len));
+        passes(equals(&body), &format!("HTTP/1.1 200 OK\r\n{head}{body}"));
+        passes(equals(&body), &format!("HTTP/1.1 103 Hints\r\n{head}{OK}{body}"));
+    }
+}
+
+#[test]
 fn a_body_contains_a_text_wherever_it_lies() {
     passes(contains("aab"), &format!("{OK}aaab"));
     passes(contains("abcabd"), &format!("{OK}abcabcabd"));
