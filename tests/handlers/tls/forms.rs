@@ -90,6 +90,21 @@ fn the_cheapest_key_exchange_that_the_server_allows_is_used() {
 }
 
 #[test]
+fn the_cheapest_cipher_that_the_server_allows_is_used() {
+    for (allowed, used) in [
+        ("TLS_AES_256_GCM_SHA384:TLS_AES_128_GCM_SHA256", "AES_128"),
+        ("TLS_AES_256_GCM_SHA384", "AES_256"),
+        ("TLS_CHACHA20_POLY1305_SHA256", "CHACHA20"),
+    ] {
+        let settings = format!("ssl_conf_command Ciphersuites {allowed}; return 200 $ssl_cipher;");
+        let Some(nginx) = Nginx::start(&settings) else { return };
+
+        let said = nginx.check(json!({ "any_certificate": true, "body_contains": used }));
+        assert!(said.starts_with(PASS), "{allowed}: {said}");
+    }
+}
+
+#[test]
 fn a_client_certificate_works_or_is_explained() {
     let asks = "ssl_client_certificate ca.crt; ssl_verify_client on; ssl_verify_depth 2;";
     let Some(nginx) = Nginx::start(asks) else { return };
