@@ -2,8 +2,20 @@
 
 use std::collections::VecDeque;
 
+use super::long_buffer;
+
 /// The largest capacity that an empty queue keeps, in elements.
 const KEPT: usize = 32;
+
+/// Appends an element. A burst moves to a [`long_buffer`], so that it leaves no used pages behind in the heap.
+pub fn push<T>(queue: &mut VecDeque<T>, element: T) {
+    if queue.len() == KEPT && queue.capacity() == KEPT {
+        let mut long = VecDeque::from(long_buffer());
+        long.append(queue);
+        *queue = long;
+    }
+    queue.push_back(element);
+}
 
 /// Pops the first element, and shrinks the queue once it is empty.
 pub fn pop<T>(queue: &mut VecDeque<T>) -> Option<T> {
@@ -17,6 +29,14 @@ pub fn pop<T>(queue: &mut VecDeque<T>) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_burst_moves_once_and_keeps_its_order() {
+        let mut queue = VecDeque::new();
+        (0..=KEPT).for_each(|n| push(&mut queue, n));
+        assert_eq!(queue.capacity(), long_buffer::<usize>().capacity());
+        assert!(queue.into_iter().eq(0..=KEPT));
+    }
 
     #[test]
     fn memory_is_released_after_a_burst() {

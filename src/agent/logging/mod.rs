@@ -12,6 +12,7 @@ pub mod throttle;
 use crate::agent::logging::events::Event;
 use crate::agent::logging::throttle::Kind;
 use crate::agent::{Action, Agent, ClientId, UNKNOWN_SOURCE};
+use crate::collections::queue;
 use crate::membership::Membership;
 use crate::time::Instant;
 use crate::wire;
@@ -48,7 +49,7 @@ impl Agent {
 
     /// Sends an event only to the log.
     pub(crate) fn log(&mut self, event: &Event) {
-        self.actions.push_back(Action::Log { level: event.level.into(), line: event.log_line() });
+        queue::push(&mut self.actions, Action::Log { level: event.level.into(), line: event.log_line() });
     }
 
     /// Logs what the throttle has returned, which is `None` while it holds a repeated message back.

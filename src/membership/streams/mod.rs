@@ -34,7 +34,7 @@ struct Stream {
     /// Collects the received bytes until they form a message.
     reader: Reader,
     /// The message to send once connected. It is `None` after it was sent, and on a stream that the peer has opened. An
-    /// empty message stands for a large member list, which is encoded only once the connection is made.
+    /// empty message stands for the member list, which is encoded only once the connection is made.
     request: Option<Vec<u8>>,
     /// Set if the encryption keys have changed since the stream was opened. It has both the old and the new keys.
     envelope: Option<Rc<Envelope>>,

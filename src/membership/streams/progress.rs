@@ -43,7 +43,7 @@ impl Membership {
     fn stream_connected(&mut self, now: Instant, at: usize) {
         let Some(mut request) = self.streams.open[at].request.take() else { return };
         let stream = &self.streams.open[at];
-        // An empty request stands for a large member list, whose encoding was put off until the connection succeeds.
+        // An empty request stands for the member list, whose encoding was put off until the connection succeeds.
         if request.is_empty()
             && let StreamPurpose::PushPull { cause } = stream.purpose
         {

@@ -6,9 +6,8 @@
 use core::net::SocketAddr;
 
 use super::{Stream, StreamPurpose};
-use crate::limits;
 use crate::membership::join::RETRY_MIN;
-use crate::membership::sync::{Exchange, SyncCause};
+use crate::membership::sync::SyncCause;
 use crate::membership::transmit::ping_source;
 use crate::membership::{Membership, TryId};
 use crate::time::Instant;
@@ -64,11 +63,9 @@ impl Membership {
         to: SocketAddr,
         cause: SyncCause,
     ) -> bool {
-        // A large list is encoded only once we are connected, and until then the request is empty. Encoding it for each
-        // attempt to reach a dead server would be most of a node's work. `STREAMS_MAX` serves here only as the number
-        // of members above which a list counts as large.
-        let is_large = self.members().len() > limits::STREAMS_MAX;
-        let request = if is_large { Vec::new() } else { self.encode_table(now, Exchange::Request(cause)) };
+        // The member list is encoded only once we are connected, and until then the request is empty. Encoding it for
+        // each attempt to reach a dead server would be most of a node's work, and would hold memory meanwhile.
+        let request = Vec::new();
         let deadline = now + self.config.timing.tcp_timeout;
         self.open_stream(to, StreamPurpose::PushPull { cause }, request, deadline)
     }
