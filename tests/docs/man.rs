@@ -294,7 +294,8 @@ fn events_are_all_named() {
 
 #[test]
 fn the_documented_environment_matches_the_code() {
-    let code = [code("cli"), code("tools"), code("driver"), code("daemon"), read("src/daemon.rs")].concat();
+    let daemon = ["src/daemon.rs", "src/daemon/own_files.rs", "src/daemon/running.rs"].map(read).concat();
+    let code = [code("cli"), code("tools"), code("driver"), daemon].concat();
     let mut wanted = BTreeSet::new();
     for line in code.lines().filter(|line| line.contains("env::var") || line.contains("var_os")) {
         wanted.extend(quoted(line).map(str::to_owned));

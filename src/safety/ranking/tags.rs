@@ -91,6 +91,11 @@ impl SelfReport {
     }
 }
 
+/// Whether `name` is that of a tag which can change with a single check result.
+pub fn follows_single_results(name: Name<'_>) -> bool {
+    matches!(name, Name::Latest(_))
+}
+
 /// Whether a member's last tags show strain, even if it has failed since.
 pub fn has_reported_strain(member: &Member, app: &str) -> bool {
     member.tags().has(Name::Strain(app))

@@ -165,15 +165,25 @@ fn servers_that_die_one_after_another_keep_quorum_and_those_that_vanish_at_once_
 #[test]
 fn a_new_node_votes_sooner_if_all_voters_are_alive() {
     let mut scene = Scene::default();
-    scene.sees(0, "ABC");
-    scene.sees(60, "ABC");
-    scene.sees(100, "ABc");
-    assert_eq!(scene.counts(160, "ABc"), (2, 2));
+    scene.sees(0, "AB");
+    assert_eq!(scene.counts(60, "AB"), (2, 2));
     assert_eq!(scene.counts(200, "ABC"), (2, 2));
     assert_eq!(scene.voters.next_deadline(), Some(at(230)));
     assert_eq!(scene.counts(230, "ABC"), (3, 3));
     assert_eq!(scene.counts(240, "AbCD"), (2, 3));
     assert_eq!(scene.counts(260, "AbCD"), (2, 3), "adding d now would drop b's vote");
+}
+
+#[test]
+fn a_node_that_returns_votes_as_soon_as_the_voters_have_a_majority() {
+    let mut scene = Scene::default();
+    scene.sees(0, "ABCDE");
+    scene.sees(60, "ABCDE");
+    scene.sees(100, "ABCde");
+    assert_eq!(scene.counts(160, "ABCde"), (3, 3));
+    assert_eq!(scene.counts(170, "AbcDE"), (1, 3), "b and c may have a quorum elsewhere");
+    assert_eq!(scene.counts(171, "ABcDe"), (3, 4));
+    assert_eq!(scene.counts(172, "ABCDE"), (5, 5));
 }
 
 #[test]
@@ -231,8 +241,7 @@ fn a_node_that_left_or_was_forgotten_loses_its_vote_at_once() {
     scene.sees(100, "AB");
     assert_eq!(scene.counts(101, "Ab"), (1, 2));
     assert_eq!(scene.counts(102, "A-b"), (1, 1));
-    assert_eq!(scene.counts(103, "AB"), (1, 1), "b votes again only after a stable view");
-    assert_eq!(scene.counts(163, "AB"), (2, 2));
+    assert_eq!(scene.counts(103, "AB"), (2, 2), "b votes again when it returns");
 }
 
 #[test]

@@ -10,6 +10,7 @@ use core::time::Duration;
 use crate::agent::Agent;
 use crate::delivery::inputs::line::FIRST_FEW;
 use crate::safety::outside;
+use crate::safety::ranking::tags::follows_single_results;
 use crate::tags::{Name, Tags};
 use crate::time::Instant;
 
@@ -36,7 +37,8 @@ impl Agent {
 /// The tags whose changes are announced at once.
 fn major_tags(meta: &[u8]) -> impl Iterator<Item = (&str, &str)> {
     Tags::of(meta).all().filter(|(name, value)| match Name::parse(name) {
-        Some(Name::Latest(_) | Name::LastFailure(_) | Name::PacketLoss) => false,
+        Some(name) if follows_single_results(name) => false,
+        Some(Name::LastFailure(_) | Name::PacketLoss) => false,
         Some(Name::Observer(_)) => outside::reports_failure(value),
         _ => true,
     })
