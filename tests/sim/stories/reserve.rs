@@ -189,6 +189,7 @@ fn news_about_other_servers_costs_a_node_in_reserve_few_passes_and_writes() {
 
     // Two changes a second, for five minutes.
     let (passes_before, writes_before) = counts(&world);
+    let incarnation_before = world.node(&watched).own_incarnation().expect("it runs");
     for step in 0..600 {
         let spare = spares[step % spares.len()].clone();
         world.maint(&spare, &spare, "web", (step / spares.len()).is_multiple_of(2));
@@ -200,7 +201,12 @@ fn news_about_other_servers_costs_a_node_in_reserve_few_passes_and_writes() {
 
     // It rests for 60 ms and waits with a write for 300 ms, for each member.
     assert!(passes <= 300_000 / (60 * (members - FIRST_FEW as u64)) + 5, "{passes} passes");
-    assert!(writes <= 300_000 / (300 * members) + 2, "{writes} writes");
+    // A change of its own tags is saved at once. As an observer it has some, when its neighbours go out of service.
+    let own_changes = world.node(&watched).own_incarnation().expect("it runs") - incarnation_before;
+    assert!(
+        writes <= 300_000 / (300 * members) + 2 + own_changes,
+        "{writes} writes, {own_changes} own changes"
+    );
 }
 
 #[test]
