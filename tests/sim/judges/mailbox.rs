@@ -146,6 +146,10 @@ pub fn judge(world: &World) {
         let excuses = [
             ("sender gone", is_wrong && mail.is_some_and(|mail| world.node(&mail.by).gone_for_good)),
             ("sender lost its state", is_wrong && mail.is_some_and(|mail| is_forgotten(world, mail))),
+            (
+                "handler cannot try again",
+                is_wrong && subject.0 == "handler-failing" && cannot_retry(world, &subject.2),
+            ),
         ];
         if !is_excused("last messages about a subject", &excuses) && is_wrong {
             let what =
@@ -167,6 +171,17 @@ fn add_sites(world: &World, truth: &mut BTreeMap<Subject, bool>) {
         let serves = world.nodes.iter().any(|node| node.is_running() && node.health[index] == Health::Up);
         truth.insert(subject, !serves);
     }
+}
+
+/// Whether a local job of the node has never succeeded, and has nothing to publish because too few servers are up. The
+/// alarm about its failures is then still true.
+fn cannot_retry(world: &World, name: &str) -> bool {
+    let Some(agent) = &world.node(name).agent else { return false };
+    agent.delivery().jobs().any(|(config, job)| {
+        let has_only_failed = job.record().published.is_none() && job.record().newest_run().is_some();
+        let has_too_few = world.good(&job.app).len() < world.settings.needed(world.nodes.len());
+        !config.place.is_one() && has_only_failed && has_too_few
+    })
 }
 
 /// Whether the cluster cannot know of the message, because its sender has lost its state since the run began.
