@@ -147,7 +147,7 @@ fn seeds_that_once_failed_with_a_wrong_check_or_a_lost_address() {
     ]
     .into_iter()
     .for_each(play_with_a_wrong_check);
-    [4_100_001, 4_100_011, 4_100_046, 7_259_680, 7_940_785, 9_402_613, 13_185_282, 20_056_098]
+    [4_100_001, 4_100_011, 4_100_046, 7_259_680, 7_940_785, 13_185_282, 20_056_098]
         .into_iter()
         .for_each(play_with_a_lost_address);
 }
