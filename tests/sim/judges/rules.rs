@@ -613,8 +613,9 @@ impl Case<'_> {
     /// without a check result and a failed one that still answers. A server that only min_up keeps does not count.
     fn a_published_server_stays(&self, world: &World) -> bool {
         self.told.members.iter().any(|shown| {
-            let is_healthy = shown.member == "alive" && shown.app == "up";
+            let is_up = shown.member == "alive" && shown.app == "up";
             shown.addrs.iter().any(|&addr| {
+                let is_healthy = is_up && !self.is_unreachable(world, addr);
                 let is_kept = self.was_published(addr) && self.told.addrs.contains(&addr);
                 is_kept && (is_healthy || self.may_go(world, addr).is_err())
             })
