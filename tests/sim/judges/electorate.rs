@@ -65,6 +65,8 @@ pub struct Shadow {
     forgotten: Names,
     /// The members that a sample has shown as not alive. They get their votes back as soon as they return.
     were_away: Names,
+    /// The members that the last sample has shown as alive and unsuspected.
+    sure: Names,
     /// Nodes that have really left. An agent may learn this without ever listing them as members.
     pub gone: Names,
 }
@@ -78,6 +80,7 @@ impl Shadow {
         (self.since, self.surely_since, self.sampled) = (now, now, now);
         self.own = own.to_string();
         self.alive.clear();
+        self.sure.clear();
         if !found {
             self.forgotten.clear();
         }
@@ -148,6 +151,9 @@ impl Shadow {
             first.extend(names_of(view, |seen| !seen.is(&["left"])));
         }
         self.were_away.extend(names_of(view, |seen| !seen.is_alive()));
+        // A member may have returned at any time since the last sample, while the majority of that sample still held.
+        let sure_before = std::mem::replace(&mut self.sure, sure.clone());
+        self.give_votes_back(&sure_before);
         self.give_votes_back(&sure);
         self.take_up(now);
         // The self-check may have failed briefly between two samples.
