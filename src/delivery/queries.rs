@@ -8,6 +8,7 @@ use super::handler::{Handler, ModeState, ShutdownState};
 use super::inputs::config::Mode;
 use super::inputs::world::World;
 use super::runs::output::HandlerStatus;
+use crate::safety::Addresses;
 use crate::time::Instant;
 
 impl Delivery {
@@ -20,6 +21,11 @@ impl Delivery {
     pub fn places_behind(&self) -> Option<usize> {
         let states = self.shared_handlers().flat_map(Handler::tags);
         states.map(|(state, _)| state.line.behind).min()
+    }
+
+    /// The published set of each job, to see whether any changes.
+    pub fn published_sets(&self) -> Vec<Option<Addresses>> {
+        self.jobs().map(|(_, job)| job.record().published.clone()).collect()
     }
 
     /// Whether a handler has work on this node even while it is in reserve.

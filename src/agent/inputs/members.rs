@@ -57,10 +57,15 @@ impl Agent {
             // Even a resting node fetches a new published set at once, so that `status` shows it.
             Gossip::Updated { node } => {
                 if let Some(member) = self.membership.member(node) {
-                    self.needs_pass |= self.delivery.jobs().any(|(_, job)| job.lacks_run_of(member));
+                    self.needs_pass |= self.delivery.jobs().any(|(_, job)| job.lacks_set_of(member));
                 }
             }
-            // Reaching a peer may satisfy the settle rule.
+            // A sync can satisfy the settle rule, or confirm voters that only the state file knew. A resting node that
+            // misses no voter needs neither. Changes of members come as events of their own.
+            Gossip::Synced { .. }
+                if self.rest.is_some()
+                    && self.rules.votes.missing.is_empty()
+                    && self.rules.may_act.is_ok() => {}
             Gossip::Synced { error: None, .. } | Gossip::PacketLoss { .. } | Gossip::PacketLossOver => {
                 self.note_news()
             }
@@ -141,8 +146,9 @@ impl Agent {
                 self.history_received(now, Some(node).zip(answer.as_deref()))
             }
             Gossip::RecordsReceived { node, answer, .. } => {
+                let before = self.delivery.published_sets();
                 self.delivery.handle_records(now, &node, answer.as_deref());
-                self.needs_pass = true;
+                self.note_records(now, before != self.delivery.published_sets());
             }
 
             // The results of joins and pings, and changes of the gossip keys.

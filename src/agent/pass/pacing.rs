@@ -17,8 +17,10 @@ use crate::time::Instant;
 /// The estimated cost of a pass up to which it follows every change at once.
 const SMALL_COST_MAX: usize = 64;
 
-/// The longest pause between two passes.
+/// The longest pause that many apps cause.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
+/// The least pause for each member of a large cluster. It keeps the runner among 1,000 under a tenth of a core.
+const PAUSE_PER_MEMBER: Duration = Duration::from_micros(400);
 
 impl Agent {
     /// Runs before each input, and detects a stalled event loop.
@@ -89,6 +91,7 @@ impl Agent {
         // Estimate the work of a pass: each app costs one unit per member, and about eight units by itself. The pause
         // is 150 µs per unit above `SMALL_COST_MAX`.
         let cost = self.apps.len() * (members + 8);
-        Duration::from_micros(150 * cost.saturating_sub(SMALL_COST_MAX) as u64).min(PAUSE_MAX)
+        let for_apps = Duration::from_micros(150 * cost.saturating_sub(SMALL_COST_MAX) as u64).min(PAUSE_MAX);
+        for_apps.max(PAUSE_PER_MEMBER * members.saturating_sub(SMALL_COST_MAX) as u32)
     }
 }

@@ -11,6 +11,7 @@ use crate::agent::Agent;
 use crate::agent::inputs::admission::Admission;
 use crate::agent::operator::shutdown::Shutdown;
 use crate::delivery::inputs::line::FIRST_FEW;
+use crate::safety::outside;
 use crate::time::Instant;
 
 /// The rest for each member behind the first few. A pass takes time for each member, so this keeps the passes' share of
@@ -102,6 +103,32 @@ impl Agent {
         match &mut self.rest {
             Some(rest) => rest.has_news = true,
             None => self.needs_pass = true,
+        }
+    }
+
+    /// Asks for a pass because a probe has ended. Failures are counted one by one, so each needs its own pass. A resting
+    /// node skips an answer that only confirms what it has announced.
+    pub(crate) fn note_probe_result(&mut self, has_answered: bool, has_answered_before: bool) {
+        if self.rest.is_none() || !has_answered {
+            self.needs_pass = true;
+            return;
+        }
+        let mut observations = self.apps.iter().filter_map(|own| own.observer.tag());
+        if !has_answered_before || observations.any(|tag| outside::reports_failure(&tag)) {
+            self.note_news();
+        }
+    }
+
+    /// Asks for a pass because a peer's records have arrived. If they leave the published sets as they were, a resting
+    /// node goes on resting. It had shortened its rest only to repeat the request if necessary.
+    pub(crate) fn note_records(&mut self, now: Instant, has_published_changed: bool) {
+        let longer = self.rest_after_pass(now);
+        match (&mut self.rest, longer) {
+            (Some(rest), Some(longer)) if !has_published_changed => {
+                rest.until = longer.until;
+                rest.has_news = true;
+            }
+            _ => self.needs_pass = true,
         }
     }
 

@@ -9,10 +9,10 @@ use std::rc::Rc;
 use super::Job;
 use crate::delivery::inputs::config::{Config, Mode};
 use crate::delivery::inputs::occurrence::one_line;
-use crate::delivery::inputs::tag::{Availability, Tag};
+use crate::delivery::inputs::tag::{Hash, Tag};
 use crate::delivery::peers::fetch;
 use crate::delivery::peers::peer_runs::PeerRuns;
-use crate::delivery::records::record::{Record, RunEntry, Said};
+use crate::delivery::records::record::{self, Record, RunEntry, Said};
 use crate::delivery::runs::context::{Outbox, Pass};
 use crate::delivery::runs::output::ReportKind;
 use crate::delivery::saved::SavedJob;
@@ -21,12 +21,14 @@ use crate::safety::addresses::contains;
 use crate::time::Instant;
 
 impl Job {
-    /// Whether the tag of `member` shows a run that has ended, and that this node does not know.
-    pub fn lacks_run_of(&self, member: &Member) -> bool {
-        Tag::of(member, &self.state.key).is_some_and(|tag| {
-            let run = RunEntry { number: tag.number, hash: tag.hash.value() };
-            tag.state != Availability::Running && run.number > 0 && !self.record().knows(&member.name, run)
-        })
+    /// Whether the tag of `member` shows a successful run that this node does not know, and that has published another
+    /// set than the one in this node's record.
+    pub fn lacks_set_of(&self, member: &Member) -> bool {
+        let Some(Tag { number, hash: Hash::Of(hash), .. }) = Tag::of(member, &self.state.key) else {
+            return false;
+        };
+        let known_set = record::hash(self.record().addresses());
+        hash != known_set && !self.record().knows(&member.name, RunEntry { number, hash: Some(hash) })
     }
 
     /// Notes the runs that the members' tags announce, and deals with those whose record does not arrive.

@@ -93,6 +93,12 @@ impl EndpointProbes {
         self.start_due(now);
     }
 
+    /// Whether the connection belongs to a probe whose previous result was an answer.
+    pub fn has_answered_before(&self, id: ProbeId) -> bool {
+        let entry = self.entries.iter().find(|entry| entry.has_connection(id));
+        entry.and_then(|entry| entry.last).is_some_and(|last| last.answered)
+    }
+
     /// Takes a connection's outcome. Returns true if its probe ended.
     pub fn handle_result(&mut self, now: Instant, id: ProbeId, outcome: &Outcome) -> bool {
         let Some(index) = self.entries.iter().position(|entry| entry.has_connection(id)) else {

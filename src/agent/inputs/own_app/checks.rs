@@ -70,12 +70,9 @@ impl Agent {
                 }
             }
             Owner::Probe(id) => {
-                let has_ended = self.rules.probes.handle_result(now, id, &outcome);
-                // Failures are counted one by one, so each needs a pass of its own.
-                if has_ended && outcome.passed() {
-                    self.note_news();
-                } else {
-                    self.needs_pass |= has_ended;
+                let has_answered_before = self.rules.probes.has_answered_before(id);
+                if self.rules.probes.handle_result(now, id, &outcome) {
+                    self.note_probe_result(outcome.passed(), has_answered_before);
                 }
             }
         }
