@@ -19,6 +19,14 @@ pub fn long_buffer<T>() -> Vec<T> {
     Vec::with_capacity(128 * 1024 / size_of::<T>() + 1)
 }
 
+/// Returns an empty list with room for `len` elements that will stay for long.
+///
+/// Above 4 KiB it is a [`long_buffer`]. An ordinary block would share its pages with short-lived buffers of a similar
+/// size, and keep musl from returning those.
+pub fn lasting_list<T>(len: usize) -> Vec<T> {
+    if len * size_of::<T>() > 4 * 1024 { long_buffer() } else { Vec::with_capacity(len) }
+}
+
 /// Returns an empty buffer for about `len` bytes that are needed only briefly.
 ///
 /// Above 2 KiB it is a [`long_buffer`], whose memory is returned when it is dropped. An ordinary block of a few KiB

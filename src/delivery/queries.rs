@@ -20,7 +20,7 @@ impl Delivery {
     /// node offers to run one, and `None` if it has none.
     pub fn places_behind(&self) -> Option<usize> {
         let states = self.shared_handlers().flat_map(Handler::tags);
-        states.map(|(state, _)| state.line.behind).min()
+        states.map(|(state, _)| state.places_behind()).min()
     }
 
     /// The published set of each job, to see whether any changes.

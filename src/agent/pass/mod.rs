@@ -19,6 +19,7 @@ use crate::agent::inputs::evidence::Evidence;
 use crate::agent::inputs::{absence, copies};
 use crate::agent::logging::events::Event;
 use crate::agent::{Agent, OwnApp, VERSION};
+use crate::collections::lasting_list;
 use crate::delivery::{self, AppDecision, Delivery};
 use crate::membership::Member;
 use crate::tags::Name;
@@ -38,7 +39,9 @@ impl Agent {
 
         // Decide each app's desired set. `decisions` has the same order as `apps`.
         decisions.clear();
-        decisions.reserve_exact(apps.len());
+        if decisions.capacity() < apps.len() {
+            *decisions = lasting_list(apps.len());
+        }
         decisions.extend(apps.iter_mut().map(|own| inputs.decide(own)));
         self.needs_pass |= apply_decisions(evidence, apps, decisions);
         let events = report_decisions(evidence, apps, decisions, delivery);

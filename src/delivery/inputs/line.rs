@@ -22,7 +22,7 @@ const WAIT_PER_PLACE: Duration = Duration::from_secs(1);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Where this node stands in the line for one tag.
-#[derive(Default)]
+#[derive(Default, PartialEq)]
 pub struct LinePlace {
     /// How many members ahead must fail until this node is among the first few. It is 0 if the node is not in reserve.
     pub behind: usize,

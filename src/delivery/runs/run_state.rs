@@ -26,7 +26,8 @@ pub struct RunState {
     /// The app that the log names: a job's own, or that of the current run.
     pub app: Option<Box<str>>,
     pub availability: Availability,
-    pub line: LinePlace,
+    /// This node's place in line. It is `None` among the first few, which keeps the jobs of a small cluster small.
+    line: Option<Box<LinePlace>>,
     pub retry: RetryState,
     /// The current or last run on this node.
     pub last: Option<Box<LastRun>>,
@@ -37,7 +38,7 @@ pub struct RunState {
     /// Until when an orphan may still be running.
     pub orphan_until: Option<Instant>,
     /// When the last run or the orphan started, in seconds since 1970.
-    started_unix: u64,
+    started_unix: u32,
 }
 
 impl RunState {
@@ -70,11 +71,20 @@ impl RunState {
         };
 
         let ahead = line::ahead_of(pass.world.members, &self.key, pass.world.node, last_run);
-        let step_in_at = self.line.update(pass.now, ahead, self.availability == Availability::Idle);
+        let mut place = self.line.take().map(|place| *place).unwrap_or_default();
+        let step_in_at = place.update(pass.now, ahead, self.availability == Availability::Idle);
         pass.wake_at(step_in_at);
-        if self.line.behind > 0 && self.availability != Availability::Running {
+        if place != LinePlace::default() {
+            self.line = Some(Box::new(place));
+        }
+        if self.places_behind() > 0 && self.availability != Availability::Running {
             self.availability = Availability::Unable;
         }
+    }
+
+    /// How many members must fail until this node is among the first few. It is 0 unless the node is in reserve.
+    pub fn places_behind(&self) -> usize {
+        self.line.as_ref().map_or(0, |place| place.behind)
     }
 
     /// Elects the runner from the running members' tags and from `own`, which is this node's tag.
@@ -145,12 +155,12 @@ impl RunState {
         let run = LastRun { started: pass.now, ended: None, exit: None, ok: false, output: Box::default() };
         self.last = Some(Box::new(run));
         self.waiting = None;
-        self.started_unix = pass.world.unix_now;
+        self.started_unix = pass.world.unix_now as u32;
     }
 
     /// For the state file: when the run that the tag announces started, in seconds since 1970.
     pub fn running_since(&self) -> Option<u64> {
-        if self.availability == Availability::Running { Some(self.started_unix) } else { None }
+        if self.availability == Availability::Running { Some(self.started_unix.into()) } else { None }
     }
 
     /// Notes that the previous process started a run at `started_unix`. Its child may have outlived it.
@@ -158,7 +168,7 @@ impl RunState {
         let age = Duration::from_secs(unix_now.saturating_sub(started_unix));
         self.orphan_until = Some(now + config.patience().saturating_sub(age));
         self.availability = Availability::Running;
-        self.started_unix = started_unix;
+        self.started_unix = started_unix as u32;
     }
 
     /// The line in `picored status`, with the fields that all modes share. `own` is this node's tag.
