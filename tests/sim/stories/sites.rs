@@ -179,7 +179,7 @@ fn an_old_node_that_has_left_still_finds_its_apps_in_the_metadata() {
 /// `make many` limits the real memory, which also has the allocator's overhead and the driver's part.
 #[test]
 fn a_site_takes_little_heap() {
-    const SITE_BYTES_MAX: i64 = 6_400;
+    const SITE_BYTES_MAX: i64 = 6_000;
     let heap = |sites| {
         let mut world = cluster(first_seed(), 3, sites).settled();
         world.crash("n2", Down::Machine);
