@@ -110,12 +110,12 @@ def tables() -> None:
 
 def targets() -> None:
     def verdicts(cpu: float, kib: int) -> list[bool]:
-        found = {"picored": {"cpu": cpu, "between": kib}, "memberlist": {"cpu": 105.0}}
+        found = {"picored": {"cpu": cpu, "between": kib}, "memberlist": {"cpu": 100.0}}
         return ["MISSED" not in line for line in readme_costs.targets(found).splitlines()]
 
-    same("at the limits", verdicts(70.0, 4882), [True, True])
-    same("too much CPU time", verdicts(70.1, 4882), [False, True])
-    same("too much memory", verdicts(70.0, 4883), [True, False])
+    same("at the limits", verdicts(85.0, 4882), [True, True])
+    same("too much CPU time", verdicts(85.1, 4882), [False, True])
+    same("too much memory", verdicts(85.0, 4883), [True, False])
 
 
 def ended_children() -> None:
