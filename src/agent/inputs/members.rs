@@ -54,10 +54,10 @@ impl Agent {
             | Gossip::Left { .. } => {
                 self.note_loss();
             }
-            // Even a resting node fetches a new published set at once, so that `status` shows it.
+            // Even a resting node fetches a new published set or a failed run at once, so that `status` shows it.
             Gossip::Updated { node } => {
                 if let Some(member) = self.membership.member(node) {
-                    self.needs_pass |= self.delivery.jobs().any(|(_, job)| job.lacks_set_of(member));
+                    self.needs_pass |= self.delivery.jobs().any(|(_, job)| job.lacks_outcome_of(member));
                 }
             }
             // A sync can satisfy the settle rule, or confirm voters that only the state file knew. A resting node that

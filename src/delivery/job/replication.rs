@@ -9,10 +9,10 @@ use std::rc::Rc;
 use super::Job;
 use crate::delivery::inputs::config::{Config, Mode};
 use crate::delivery::inputs::occurrence::one_line;
-use crate::delivery::inputs::tag::{Hash, Tag};
+use crate::delivery::inputs::tag::{Availability, Hash, Tag};
 use crate::delivery::peers::fetch;
 use crate::delivery::peers::peer_runs::PeerRuns;
-use crate::delivery::records::record::{self, Record, RunEntry, Said};
+use crate::delivery::records::record::{Record, RunEntry, Said};
 use crate::delivery::runs::context::{Outbox, Pass};
 use crate::delivery::runs::output::ReportKind;
 use crate::delivery::saved::SavedJob;
@@ -21,14 +21,16 @@ use crate::safety::addresses::contains;
 use crate::time::Instant;
 
 impl Job {
-    /// Whether the tag of `member` shows a successful run that this node does not know, and that has published another
-    /// set than the one in this node's record.
-    pub fn lacks_set_of(&self, member: &Member) -> bool {
-        let Some(Tag { number, hash: Hash::Of(hash), .. }) = Tag::of(member, &self.state.key) else {
+    /// Whether the tag of `member` shows a run that this node does not know, and that has ended differently from the
+    /// newest run that it knows. Either it has published another set, or only one of the two has failed.
+    pub fn lacks_outcome_of(&self, member: &Member) -> bool {
+        let Some(tag) = Tag::of(member, &self.state.key) else { return false };
+        if tag.state == Availability::Running || tag.hash == Hash::Nothing {
             return false;
-        };
-        let known_set = record::hash(self.record().addresses());
-        hash != known_set && !self.record().knows(&member.name, RunEntry { number, hash: Some(hash) })
+        }
+        let run = RunEntry { number: tag.number, hash: tag.hash.value() };
+        let known_outcome = self.record().newest_run().map(|(_, newest)| newest.hash);
+        known_outcome != Some(run.hash) && !self.record().knows(&member.name, run)
     }
 
     /// Notes the runs that the members' tags announce, and deals with those whose record does not arrive.

@@ -175,6 +175,27 @@ fn status_is_current_on_a_resting_node() {
 }
 
 #[test]
+fn a_resting_node_shows_why_the_handler_fails() {
+    let mut world = large_cluster();
+    let resting = world.index(&far_behind(&world, 20)[0]);
+    for name in offering(&world) {
+        let node = world.node_mut(&name);
+        (node.behaviour, node.says) = (Behaviour::Fail(78), "the key is wrong");
+    }
+
+    let published = world.records("web")[0].clone();
+    world.set_health(&published, "web", Health::Down);
+    world.expect_within(mins(1), "a run has failed", |world| {
+        world.nodes.iter().any(|node| node.failed_runs.is_some())
+    });
+    world.run_for(secs(2));
+
+    let status = world.ask(resting, r#"{"cmd":"status"}"#);
+    let said = status["handlers"][0]["said"].as_str().expect("a text");
+    assert!(said.ends_with(": the key is wrong"), "{said}");
+}
+
+#[test]
 fn news_about_other_servers_costs_a_node_in_reserve_few_passes_and_writes() {
     // No handler sends alerts, because it could not keep up with so many.
     let settings = Settings { handlers: Vec::new(), ..readme::settings(false) };
