@@ -65,6 +65,10 @@ pub struct Shadow {
     forgotten: Names,
     /// The members that a sample has shown as not alive. They get their votes back as soon as they return.
     were_away: Names,
+    /// The members that this process has seen alive, and has listed ever since.
+    seen_alive: Names,
+    /// Those of `seen_alive` that a later sample has shown as failed.
+    seen_failing: Names,
     /// The members that the last sample has shown as alive and unsuspected.
     sure: Names,
     /// Nodes that have really left. An agent may learn this without ever listing them as members.
@@ -81,6 +85,7 @@ impl Shadow {
         self.own = own.to_string();
         self.alive.clear();
         self.sure.clear();
+        self.seen_alive.clear();
         if !found {
             self.forgotten.clear();
         }
@@ -143,7 +148,7 @@ impl Shadow {
             (self.since, self.surely_since) = (now, now);
         }
         self.surely_since = self.surely_since.max(changes.last.unwrap_or_default());
-        self.sampled = now;
+        let sampled_before = std::mem::replace(&mut self.sampled, now);
         for candidate in self.candidates.iter_mut().chain(&mut self.first) {
             candidate.retain(|name| *name == self.own || !left.contains(name));
         }
@@ -151,10 +156,14 @@ impl Shadow {
             first.extend(names_of(view, |seen| !seen.is(&["left"])));
         }
         self.were_away.extend(names_of(view, |seen| !seen.is_alive()));
+        self.note_failures(view, &left);
         // A member may have returned at any time since the last sample, while the majority of that sample still held.
         let sure_before = std::mem::replace(&mut self.sure, sure.clone());
         self.give_votes_back(&sure_before);
         self.give_votes_back(&sure);
+        if changes.last.is_none_or(|last| last < sampled_before) && self.doubted < sampled_before {
+            self.drop_candidates_without_returned(&sure_before.intersection(&sure).cloned().collect());
+        }
         self.take_up(now);
         // The self-check may have failed briefly between two samples.
         let stable = now.since(self.surely_since.max(self.doubted)) >= 2 * STABLE + SLACK;
@@ -178,6 +187,21 @@ impl Shadow {
                 }
             }
         }
+    }
+
+    fn note_failures(&mut self, view: &[Seen], left: &Names) {
+        self.seen_alive.retain(|name| view.iter().any(|seen| seen.name == *name) && !left.contains(name));
+        self.seen_failing.retain(|name| self.seen_alive.contains(name));
+        self.seen_failing.extend(self.seen_alive.difference(&self.alive).cloned());
+        self.seen_alive.extend(self.alive.iter().cloned());
+    }
+
+    /// Drops each candidate that lacks a returned member, although the members that were alive and unsuspected for a whole
+    /// sample, `steady`, include that member and are a majority. The agent must have given the vote back by then.
+    fn drop_candidates_without_returned(&mut self, steady: &Names) {
+        let returned: Names = self.seen_failing.intersection(steady).cloned().collect();
+        self.candidates
+            .retain(|voters| returned.is_subset(voters) || share_of(voters, steady) != Share::Majority);
     }
 
     /// Adds the current view to the candidates, if the agent may have adopted it.
@@ -214,6 +238,7 @@ impl Shadow {
         for names in self.candidates.iter_mut().chain(&mut self.first).chain(&mut self.past) {
             names.remove(name);
         }
+        self.seen_alive.remove(name);
         self.forgotten.insert(name.to_string());
     }
 
