@@ -61,6 +61,21 @@ fn the_tree_is_tidy() {
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
+/// deploy copies these folders whole, so `picored install` must carry the same text files.
+#[test]
+fn the_program_carries_every_page_and_handler() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let list = fs::read_to_string(root.join("src/shipped.rs")).unwrap();
+    for folder in ["etc/docs/", "etc/handlers/", "etc/man/", "etc/status/"] {
+        let listed = list.split(';').find(|entry| entry.contains(&format!("\"{folder}\":"))).unwrap();
+        for entry in fs::read_dir(root.join(folder)).unwrap() {
+            let name = entry.unwrap().file_name().into_string().unwrap();
+            let is_listed = listed.contains(&format!("\"{name}\""));
+            assert!(is_listed || name.ends_with(".png"), "src/shipped.rs lacks {folder}{name}");
+        }
+    }
+}
+
 fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
         match entry.is_dir() {
