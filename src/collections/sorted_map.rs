@@ -34,7 +34,11 @@ impl<K: Ord, V> SortedMap<K, V> {
     pub fn insert(&mut self, key: K, value: V) {
         match self.find(&key) {
             Ok(at) => self.0[at].1 = value,
-            Err(at) => self.0.insert(at, (key, value)),
+            Err(at) => {
+                // Each site has several maps with one or two entries, and a `Vec` would make room for four.
+                self.0.reserve_exact(1);
+                self.0.insert(at, (key, value));
+            }
         }
     }
 

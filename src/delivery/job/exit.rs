@@ -64,6 +64,13 @@ impl Job {
         let number = current.on_success.generation;
         let node = (*self.replica.me).into();
         self.handle_said(&Said { number, node, ok: succeeded, text: text.into(), changed });
+
+        // Most runs print one line, which then need not be stored twice.
+        if let (Some(last), Some(said)) = (&mut self.state.last, &self.said)
+            && last.output == said.text
+        {
+            last.output = said.text.clone();
+        }
     }
 
     /// Enters a successful run into the record.

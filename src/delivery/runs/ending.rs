@@ -68,7 +68,7 @@ impl RunState {
             ReportKind::Succeeded { took: now.since(last.started), last_line: last.last_line().into() }
         } else {
             let retry_in = self.retry.retry_at.map(|at| at.since(now));
-            ReportKind::Failed { exit: exit.clone(), output: output.clone(), retry_in }
+            ReportKind::Failed { exit: exit.clone(), output: (**output).into(), retry_in }
         };
         out.report(config, self.app.as_deref(), report);
     }

@@ -160,7 +160,7 @@ pub struct LastRun {
     /// It exited with 0 before its timeout.
     pub ok: bool,
     /// The end of the run's output, with the secrets masked.
-    pub output: Box<str>,
+    pub output: Rc<str>,
 }
 
 impl LastRun {

@@ -152,7 +152,7 @@ impl RunState {
 
     /// Notes that a run starts. The caller reports that.
     pub fn start(&mut self, pass: &Pass<'_>) {
-        let run = LastRun { started: pass.now, ended: None, exit: None, ok: false, output: Box::default() };
+        let run = LastRun { started: pass.now, ended: None, exit: None, ok: false, output: "".into() };
         self.last = Some(Box::new(run));
         self.waiting = None;
         self.started_unix = pass.world.unix_now as u32;
