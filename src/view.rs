@@ -95,7 +95,7 @@ pub fn is_private(ip: IpAddr) -> bool {
 }
 
 /// Parses comma-separated addresses and skips invalid ones.
-fn parse_addresses(value: &str) -> Vec<IpAddr> {
+pub fn parse_addresses(value: &str) -> Vec<IpAddr> {
     let parsed = value.split(',').filter_map(|part| part.trim().parse::<IpAddr>().ok());
     let mut addrs =
         sorted_set(parsed.map(|addr| addr.to_canonical()).take(ADDRESSES_PER_INSTANCE_MAX).collect());

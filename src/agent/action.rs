@@ -53,6 +53,8 @@ pub enum Action {
     HandOver { job: HandOverJob, input: String },
     /// Start a child that looks after the data of a primary or standby, and call `handle_standby_job`.
     Standby { job: StandbyJob },
+    /// Start a child that follows a changing address or cluster, give it this input, and call `handle_upkeep`.
+    Upkeep { job: UpkeepJob, input: String },
     /// Make this process execute picored again. If an operator has asked for the restart, execute the program that is
     /// now on disk. Otherwise execute the running program again.
     Restart { by_operator: bool },
@@ -81,6 +83,16 @@ names! {
         Prove = "prove",
         /// Reads the `SiteMarks` of each app, and writes them as files.
         Mark = "mark",
+    }
+}
+
+names! {
+    /// What a child does to follow a changing address or cluster.
+    pub enum UpkeepJob {
+        /// Reads an `AddressQuestion`, and prints this server's new address, if it has one.
+        Locate = "locate",
+        /// Updates picored's files for the web server, and prints a `WebFilesState`.
+        WebFiles = "web-files",
     }
 }
 

@@ -17,6 +17,8 @@ pub struct Config {
     pub safety: safety::Config,
     /// The addresses to publish for this node. If empty, the advertised address is used.
     pub publish: Vec<IpAddr>,
+    /// The first address in `publish`, if it stands for a host name and so may change.
+    pub changing_address: Option<IpAddr>,
     /// The operator's own tags.
     pub tags: Vec<(Box<str>, Box<str>)>,
     /// The file that holds the gossip keys. `None` if they are in the configuration itself, or if there are none.

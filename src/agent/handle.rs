@@ -7,8 +7,9 @@
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
-use crate::agent::{Agent, AttemptId, ClientId, HandOverJob, UNKNOWN_SOURCE};
+use crate::agent::{Agent, AttemptId, ClientId, HandOverJob, UNKNOWN_SOURCE, UpkeepJob};
 use crate::check::attempt::{Exit, Outcome};
+use crate::control::children::proof::ProofMessage;
 use crate::delivery::RunId;
 use crate::membership::{ResolveId, SendError, StreamEvent, StreamId, stamp};
 use crate::time::Instant;
@@ -171,9 +172,21 @@ impl Agent {
         // The child that tests the hand-over tests the relay for the renewal of certificates too.
         if let (HandOverJob::Prove, Some(output)) = (job, output) {
             self.renewals.handle_test(output);
+            self.web_files.handle_test(ProofMessage(output).wants_updates());
         }
         self.needs_pass = true;
         self.after_frequent_input(now);
+    }
+
+    /// Takes the output of `Action::Upkeep`, or why the child has failed.
+    pub fn handle_upkeep(&mut self, now: Instant, job: UpkeepJob, result: Result<&str, &str>) {
+        self.before_input(now);
+        match job {
+            UpkeepJob::Locate => self.handle_address_search(now, result),
+            UpkeepJob::WebFiles => self.handle_web_files(now, result),
+        }
+        self.needs_pass = true;
+        self.after_input(now);
     }
 }
 

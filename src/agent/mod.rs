@@ -32,6 +32,7 @@ use decisions::rule_state::NodeRules;
 use history::HistoryState;
 use inputs::admission::Admission;
 use inputs::attempts::Attempts;
+use inputs::changing_address::AddressSearch;
 use inputs::evidence::Evidence;
 use inputs::lateness::Lateness;
 use inputs::own_addresses::OwnAddresses;
@@ -47,8 +48,9 @@ use operator::keys::KeySource;
 use operator::shutdown::Shutdown;
 use outputs::hand_over::HandOver;
 use outputs::state::StateFile;
+use outputs::web_files::WebFiles;
 
-pub use action::{Action, AttemptId, ClientId, HandOverJob, HistoryJob, StandbyJob};
+pub use action::{Action, AttemptId, ClientId, HandOverJob, HistoryJob, StandbyJob, UpkeepJob};
 pub use config::{AppConfig, Config};
 pub use inputs::setup::Setup;
 pub use logging::events::log_head;
@@ -104,6 +106,8 @@ pub struct Agent {
     hand_over: HandOver,
     /// The schedule of the children that look after the data of primaries and standbys.
     standby_jobs: StandbyJobs,
+    address_search: AddressSearch,
+    web_files: WebFiles,
 
     // Events and alarms.
     /// The last known state of each instance, from which its changes are found.
@@ -138,6 +142,8 @@ pub(crate) struct Identity {
     advertise: SocketAddr,
     /// The addresses to publish for this node. If empty, the address of `advertise` is used.
     publish: Vec<IpAddr>,
+    /// The first address in `publish`, if it stands for a host name and so may change.
+    changing_address: Option<IpAddr>,
     /// The operator's own tags.
     tags: Vec<(Box<str>, Box<str>)>,
     /// A summary of the settings that must be the same on all servers.

@@ -72,6 +72,8 @@ impl Agent {
                 self.apps.iter().flat_map(|own| [own.site_version.deadline(), own.standing.next_deadline()]),
             ),
             self.hand_over.next_deadline(),
+            self.next_web_files_update(),
+            self.next_address_search(),
             // The timers of the primaries and the standbys.
             self.roles_deadline(),
         ])

@@ -3,6 +3,7 @@
 //! The start has two steps. `assemble` builds the parts, including the saved state that the node's first tags must show.
 //! `start` restores the rest, and runs the first pass.
 
+use core::net::IpAddr;
 use core::time::Duration;
 use std::collections::VecDeque;
 
@@ -10,6 +11,7 @@ use crate::agent::decisions::rule_state::NodeRules;
 use crate::agent::history::HistoryState;
 use crate::agent::inputs::admission::Admission;
 use crate::agent::inputs::attempts::Attempts;
+use crate::agent::inputs::changing_address::AddressSearch;
 use crate::agent::inputs::lateness::Lateness;
 use crate::agent::inputs::own_addresses::OwnAddresses;
 use crate::agent::inputs::own_app::OwnApp;
@@ -27,6 +29,7 @@ use crate::agent::operator::shutdown::Shutdown;
 use crate::agent::outputs::hand_over::HandOver;
 use crate::agent::outputs::state::{Saved, StateFile};
 use crate::agent::outputs::tags::{self, TagSource};
+use crate::agent::outputs::web_files::WebFiles;
 use crate::agent::{Agent, Config, Identity};
 use crate::delivery::{Delivery, MemberEvent};
 use crate::membership::Membership;
@@ -60,6 +63,10 @@ impl Agent {
             saved = None;
         }
 
+        // An address from DNS needs an admission too, unless this server has had it before.
+        let is_newcomer =
+            is_newcomer || config.changing_address.is_some_and(|addr| !has_had(saved.as_ref(), addr));
+
         let mut agent = Self::assemble(config, seed, now, unix, saved.as_mut(), is_newcomer);
         agent.state_file = StateFile::new(now);
         agent.wall.set(now, unix);
@@ -86,6 +93,7 @@ impl Agent {
             cluster: config.membership.cluster.clone(),
             advertise: config.membership.advertise,
             publish: config.publish,
+            changing_address: config.changing_address,
             tags: config.tags,
             setup: config.setup,
             addresses: OwnAddresses::default(),
@@ -152,6 +160,8 @@ impl Agent {
             setup_alarm: SetupAlarm::default(),
             renewals: Renewals::default(),
             standby_jobs: StandbyJobs::default(),
+            address_search: AddressSearch::default(),
+            web_files: WebFiles::default(),
             actions: VecDeque::new(),
             events: RecentEvents::default(),
             log_throttle: LogThrottle::default(),
@@ -190,4 +200,10 @@ impl Agent {
         self.after_input(now);
         self
     }
+}
+
+/// Whether the last process had this changing address. If that process had only fixed addresses, the operator has just
+/// replaced one with its host name.
+fn has_had(saved: Option<&Saved>, addr: IpAddr) -> bool {
+    saved.is_some_and(|saved| saved.changing_address.as_ref().is_none_or(|old| old.parse() == Ok(addr)))
 }

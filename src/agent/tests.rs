@@ -118,6 +118,7 @@ fn config(handlers: Vec<delivery::Config>) -> Config {
         tags: vec![("dc".into(), "fra".into()), ("cluster".into(), "forged".into())],
         keys_file: None,
         status_page: None,
+        changing_address: None,
         setup: None,
     }
 }

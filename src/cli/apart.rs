@@ -15,7 +15,7 @@ use super::arguments::{self, Action, Invocation};
 use super::usage;
 use crate::check::version::READ_FILE;
 use crate::daemon;
-use crate::driver::children::{AUDIT, COPY, PARSE, RESOLVE, STORE};
+use crate::driver::children::{AUDIT, COPY, PARSE, RESOLVE, STORE, UPKEEP};
 use crate::driver::os::console::{fail, print, print_or_fail};
 use crate::driver::os::exit;
 use crate::driver::parsers::Parsers;
@@ -25,6 +25,7 @@ use crate::tools::setup::{
     run_phase, run_uninstall_step, try_handler,
 };
 use crate::tools::standby;
+use crate::tools::upkeep;
 use crate::tools::visit;
 use crate::tools::web::WebCommand;
 use crate::tools::workers::{audit, exec, parse, resolve, store, version};
@@ -64,6 +65,8 @@ pub enum Internal {
     Audit,
     /// Copies the primary's data to a standby.
     Copy,
+    /// Looks for this server's new address, or updates the web server's files.
+    Upkeep,
     /// Tells `scripts/deploy` what a visitor of each site gets.
     Visit,
     /// Writes the state file, and does the daemon's other file I/O.
@@ -154,6 +157,7 @@ impl Internal {
             RESOLVE => Self::Resolve,
             AUDIT => Self::Audit,
             COPY => Self::Copy,
+            UPKEEP => Self::Upkeep,
             visit::VISIT => Self::Visit,
             STORE => Self::Store,
             READ_FILE => Self::ReadFile,
@@ -173,6 +177,7 @@ impl Internal {
             Self::Resolve => resolve::run(&args.next().unwrap_or_default().to_string_lossy()),
             Self::Audit => audit::run(&path(args)),
             Self::Copy => standby::run_internal(args),
+            Self::Upkeep => upkeep::run(args),
             Self::Visit => visit::run(args),
             Self::Store => store::run(args),
             Self::ReadFile => version::run(&path(args)),

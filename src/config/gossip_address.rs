@@ -2,6 +2,7 @@
 //!
 //! If `advertise` is not set, the first of these applies. If `bind` is a specific address and not a wildcard, that is
 //! advertised. If the node's entry in `nodes` publishes an address that is also in `join`, that is advertised.
+//! So is the address of a host name in `publish`, and the first published address of an unlisted member of a pool.
 //! Otherwise the daemon detects the address when it starts.
 //!
 //! `report` collects errors and warnings, and the values that `check-config --show` prints. A *spot* is a value with
@@ -15,7 +16,7 @@ use super::report::Report;
 use super::schema::top::{self, Top};
 use super::section::Section;
 use super::setting::Text;
-use super::{NodeContext, address};
+use super::{NodeContext, address, nodes, publish};
 use crate::membership::{Config, Target};
 
 /// The error for gossip that anybody could join.
@@ -47,11 +48,15 @@ pub fn read_for_node(
         let joined_at = context.entry.and_then(|entry| entry.joined_at(&config.join, port));
         advertise = joined_at.filter(|addr| addr.is_ipv4() || !is_ipv4_only);
     }
+    if advertise.is_none() && (context.changing_address.is_some() || context.is_pool_member()) {
+        let published = publish::of_server(&mut Report::default(), root.field(&top::PUBLISH));
+        advertise = nodes::first_reachable(&published, &bind);
+    }
     if let Some(addr) = &advertise {
         report.show(&top::ADVERTISE, address::show_addr(addr));
     }
 
-    if joins_only_itself(&config.join, context.name, advertise) {
+    if !context.is_pool_member() && joins_only_itself(&config.join, context.name, advertise) {
         root.field(&top::JOIN)
             .warn(report, "lists only this server, so it cannot find the others; list all servers");
     }

@@ -122,6 +122,8 @@ pub enum Format {
     /// An entry of `copy`: a folder or a database.
     Data,
     Ip,
+    /// An IP address, or a host name with a domain.
+    IpOrHost,
     /// An IP address with an optional port.
     Socket,
     /// An IP address or a host name, with an optional port.

@@ -19,6 +19,7 @@ mod file;
 mod gossip_address;
 mod handlers;
 mod headers;
+mod hosts;
 pub mod key;
 pub mod keys;
 mod lists;
@@ -49,12 +50,13 @@ mod verify;
 mod version;
 mod web_check;
 
-use core::net::SocketAddr;
+use core::net::{IpAddr, SocketAddr};
 
 use serde_json::Value;
 
 use crate::agent;
 use crate::encoding::packed::reads_back;
+pub use hosts::host_name;
 use nodes::{ListedNode, Nodes};
 pub use problem::Problem;
 pub use publish::private_default;
@@ -85,11 +87,13 @@ pub struct Config {
     /// The programs that the file names, for the driver to check. These are no problems yet. The type is reused because
     /// it has a position in the file, and each `text` is a program's path.
     pub programs: Vec<Problem>,
-    /// Set if the file has `nodes`, but no entry for this machine. The daemon refuses to start then. It is no ordinary
-    /// error, because `check-config` may run on a workstation.
+    /// Set if the file has `nodes`, but no entry for this machine, or if this machine's host name has no address. The
+    /// daemon refuses to start then. It is no ordinary error, because `check-config` may run on a workstation.
     pub unlisted: Option<Problem>,
     /// The entries of `nodes`, for the command line. The daemon drops them.
     pub servers: Vec<Server>,
+    /// The host name in this server's `publish`. The settings lack its address until [`Config::parse_at`] is given that.
+    pub host: Option<Box<str>>,
 }
 
 /// The `log` part.
@@ -117,12 +121,23 @@ impl Config {
         secrets_allowed: Result<(), String>,
         read_secret: ReadSecret<'_>,
     ) -> Result<Self, Vec<Problem>> {
+        Self::parse_at(text, default_node, None, secrets_allowed, read_secret)
+    }
+
+    /// Like [`Config::parse`]. `location` is the host name in this server's `publish`, with its current address.
+    pub fn parse_at(
+        text: &str,
+        default_node: &str,
+        location: Option<(&str, IpAddr)>,
+        secrets_allowed: Result<(), String>,
+        read_secret: ReadSecret<'_>,
+    ) -> Result<Self, Vec<Problem>> {
         let mut value = file::parse(text).map_err(|problem| vec![problem])?;
         let mut report = Report::default();
         // Warn of leftover placeholders, and copy each app and handler with `{site}` in its name for every site.
         examples::note(&mut report, &value);
         sites::expand(&mut report, &mut value);
-        let config = reading::read(&mut report, &value, default_node, &secrets_allowed, read_secret);
+        let config = reading::read(&mut report, value, default_node, location, &secrets_allowed, read_secret);
         let config = report.finish(text, config)?;
 
         // The daemon gets the result from a child, in a packed form. Make sure that packing loses nothing.
@@ -138,7 +153,7 @@ pub fn effective_values(text: &str, default_node: &str, read_secret: ReadSecret<
     sites::expand(&mut report, &mut value);
     // This makes the report collect the value of each key that is read.
     report.shown = Some(serde_json::Map::new());
-    reading::read(&mut report, &value, default_node, &Ok(()), read_secret);
+    reading::read(&mut report, value, default_node, None, &Ok(()), read_secret);
     report.is_good().then(|| report.shown.into())
 }
 
@@ -148,10 +163,19 @@ struct NodeContext<'a> {
     /// The node's own entry in `nodes`.
     entry: Option<&'a ListedNode<'a>>,
     nodes: &'a Nodes<'a>,
+    /// The current address of the host name in the node's `publish`, if that is known.
+    changing_address: Option<IpAddr>,
     /// An error if the file is too open to contain secrets. See [`Config::parse`].
     secrets_allowed: &'a Result<(), String>,
     read_secret: ReadSecret<'a>,
     /// The file is first read for this machine, and then again for each entry of `nodes`. This is set during the first
     /// reading. The later ones skip the settings that are the same for all servers.
     is_first_reading: bool,
+}
+
+impl NodeContext<'_> {
+    /// Whether the node is a member of a pool, and has no entry in `nodes`.
+    fn is_pool_member(&self) -> bool {
+        self.entry.is_none() && self.nodes.iter().next().is_some()
+    }
 }

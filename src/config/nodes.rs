@@ -16,7 +16,7 @@ use super::schema::node::{self, NodeEntry};
 use super::schema::top::{self, Top};
 use super::section::Section;
 use super::setting::List;
-use super::{address, publish};
+use super::{address, hosts, publish};
 use crate::membership::Target;
 
 /// The entries of `nodes`. There are none if the file lacks that key.
@@ -28,8 +28,12 @@ pub struct ListedNode<'v> {
     pub section: Section<'v, NodeEntry>,
     /// The address at which the other nodes reach this one, if its entry gives one.
     pub gossip: Option<SocketAddr>,
-    /// The addresses in the entry's `publish`.
+    /// The fixed addresses in the entry's `publish`.
     publish: Vec<IpAddr>,
+    /// The host name in the entry's `publish`.
+    pub host: Option<&'v str>,
+    /// The port for gossip.
+    port: u16,
 }
 
 impl<'v> Nodes<'v> {
@@ -50,11 +54,20 @@ impl<'v> Nodes<'v> {
                 let text = format!("shares an address with {}; list only each server's own", other.name);
                 report.note(at, &node.section.field(&node::PUBLISH).path(), text);
             }
-            if node.gossip.is_none() && !root.is_set(&top::JOIN) {
+            if let Some(other) = nodes.iter().find(|other| other.shares_host_with(&node)) {
+                let text =
+                    format!("is the host name of {} too; each server needs a name of its own", other.name);
+                report.problem(at, &node.section.field(&node::PUBLISH).path(), text);
+            }
+            if node.target().is_none() && !root.is_set(&top::JOIN) {
                 let text = "has no address, so the others cannot join it; set its \"publish\", or \"join\"";
                 report.note(at, &spot.path, text);
             }
             nodes.push(node);
+        }
+        if root.get(&top::POOL, report) && nodes.is_empty() {
+            root.field(&top::POOL)
+                .reject(report, "needs \"nodes\", with a few steady servers that the others can join");
         }
         let nodes = Self(nodes);
         // A file with `node` is for that one server only.
@@ -72,7 +85,10 @@ impl<'v> Nodes<'v> {
             // `bind` is a specific address, and not a wildcard.
             self.note_common(report, &root.field(&top::BIND));
         }
-        self.note_common(report, &root.field(&top::PUBLISH));
+        // An unlisted member of a pool has its own addresses there.
+        if !root.get(&top::POOL, &mut Report::default()) {
+            self.note_common(report, &root.field(&top::PUBLISH));
+        }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &ListedNode<'v>> {
@@ -88,7 +104,7 @@ impl<'v> Nodes<'v> {
     }
 
     /// The error for a machine called `name`, if the file has entries but none for it.
-    pub fn unlisted(&self, name: &str) -> Option<String> {
+    pub fn unlisted(&self, name: &str, is_pool: bool) -> Option<String> {
         if self.0.is_empty() || self.find(name).is_some() {
             return None;
         }
@@ -97,6 +113,9 @@ impl<'v> Nodes<'v> {
                 format!(
                     "if this is {alike}, set \"node\" in this machine's copy, or rename the entry {alike}"
                 )
+            }
+            None if is_pool => {
+                "run `picored install` to join the pool, or set \"publish\" in this machine's copy".into()
             }
             None => "add it, change the host name, or set \"node\" in this machine's copy".into(),
         };
@@ -117,7 +136,7 @@ impl<'v> Nodes<'v> {
     /// The default of `join`: the gossip addresses of all entries.
     pub fn join(&self) -> Vec<Target> {
         let mut targets = Vec::new();
-        for target in self.iter().filter_map(|node| node.gossip).map(Target::Addr) {
+        for target in self.iter().filter_map(ListedNode::target) {
             if !targets.contains(&target) {
                 targets.push(target);
             }
@@ -142,7 +161,7 @@ impl<'v> Nodes<'v> {
 
 /// The first address in `publish` at which the node can be reached for gossip, with the port of `bind`. An IPv6 address
 /// only counts if the node listens on IPv6.
-fn first_reachable(publish: &[IpAddr], bind: &[SocketAddr]) -> Option<SocketAddr> {
+pub fn first_reachable(publish: &[IpAddr], bind: &[SocketAddr]) -> Option<SocketAddr> {
     let listens_on_ipv6 = bind.iter().any(SocketAddr::is_ipv6);
     let ip = publish.iter().find(|ip| ip.is_ipv4() || listens_on_ipv6)?;
     Some(SocketAddr::new(*ip, bind.first()?.port()))
@@ -152,15 +171,28 @@ impl<'v> ListedNode<'v> {
     /// Reads an entry's addresses. Errors in them are reported later, when the file is read for this node.
     fn new(name: &'v str, section: Section<'v, NodeEntry>, root: &Section<'v, Top>) -> Self {
         let quiet = &mut Report::default();
-        let publish = publish::addresses(quiet, section.field(&node::PUBLISH));
+        let publish = publish::of_server(quiet, section.field(&node::PUBLISH));
+        let host = hosts::host_in(section.field(&node::PUBLISH));
         // `overlaid` is the top level with this entry's addresses in place of the common ones.
         let GossipAddresses { bind, advertise } =
             gossip_address::read_written(quiet, &root.overlaid(&section));
         // An address from the top level is the same for all entries, so it does not locate this node.
         let has_own_address = section.is_set(&node::ADVERTISE) || section.is_set(&node::BIND);
         let advertise = if has_own_address { advertise } else { None };
-        let gossip = advertise.or_else(|| first_reachable(&publish, &bind));
-        Self { name, gossip, publish, section }
+        let gossip = advertise.or_else(|| first_reachable(&publish, &bind).filter(|_| host.is_none()));
+        let port = bind.first().map_or(address::GOSSIP_PORT, SocketAddr::port);
+        Self { name, gossip, publish, host, port, section }
+    }
+
+    /// Where the other nodes join this one: at its gossip address, or else at its host name.
+    fn target(&self) -> Option<Target> {
+        self.gossip
+            .map(Target::Addr)
+            .or_else(|| Some(Target::Name { host: self.host?.into(), port: self.port }))
+    }
+
+    fn shares_host_with(&self, other: &Self) -> bool {
+        self.host.zip(other.host).is_some_and(|(one, other)| one.eq_ignore_ascii_case(other))
     }
 
     fn shares_address_with(&self, other: &Self) -> bool {

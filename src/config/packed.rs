@@ -14,13 +14,15 @@ use crate::safety::ranking::backup::Backup;
 use crate::{agent, check, delivery, membership, safety};
 
 packed! {
-    struct Config { bind, advertise, control, state, log, profile, agent, notes, programs, unlisted, servers }
+    struct Config { bind, advertise, control, state, log, profile, agent, notes, programs, unlisted, servers, host }
     struct Log { level, file, max_size }
     enum LevelFilter { Off, Error, Warn, Info, Debug, Trace }
     struct Problem { line, column, path, text, count }
-    struct Server { name, gossip, apps, addrs }
+    struct Server { name, gossip, apps, addrs, host, is_listed, is_absent }
 
-    struct agent::Config { membership, apps, handlers, safety, publish, tags, keys_file, status_page, setup }
+    struct agent::Config {
+        membership, apps, handlers, safety, publish, tags, keys_file, status_page, setup, changing_address,
+    }
     struct agent::AppConfig { check, policy, publish }
     struct Page { folder, names_apps, names_servers }
 
@@ -48,7 +50,7 @@ packed! {
 
     struct safety::Config {
         quorum, witness, witness_min, half_delay, pair_deadtime, has_nodes, minority_delay, on_no_quorum,
-        node_down_after, deadtime, settle, max_remove, retired, without,
+        node_down_after, deadtime, settle, max_remove, retired, without, is_pool,
     }
     struct safety::AppPolicy { min_up, all_down, verify, hold_up, outside, backup }
     enum safety::MinUp { Count(count), Percent(percent) }

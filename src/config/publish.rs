@@ -5,16 +5,43 @@ use std::collections::BTreeSet;
 
 use super::address::{self, Host};
 use super::field::Field;
+use super::file::Spot;
+use super::hosts::host_name;
 use super::report::Report;
 use super::schema::top::{self, Top};
 use super::section::Section;
 use super::setting::List;
 use crate::agent;
 
-/// Reads a list of addresses to publish. Invalid and repeated ones are reported and left out.
+/// Reads a server's own `publish`, which may begin with a host name. The result has only the fixed addresses.
+pub fn of_server(report: &mut Report, field: Field<'_, '_, List>) -> Vec<IpAddr> {
+    let mut texts = field.texts(report, "addresses");
+    for (_, spot) in texts.iter().skip(1).filter(|(text, _)| host_name(text).is_some()) {
+        report.at(spot, "a host name must be the first in the list, and there can be only one");
+    }
+    let host = texts.first().and_then(|(text, _)| host_name(text));
+    texts.retain(|(text, _)| host_name(text).is_none());
+
+    let addresses = read(report, texts);
+    report.show_list(
+        field.key,
+        host.map(String::from).into_iter().chain(addresses.iter().map(IpAddr::to_string)),
+    );
+    addresses
+}
+
+/// Reads a list of addresses to publish.
 pub fn addresses(report: &mut Report, field: Field<'_, '_, List>) -> Vec<IpAddr> {
+    let texts = field.texts(report, "addresses");
+    let addresses = read(report, texts);
+    report.show_list(field.key, &addresses);
+    addresses
+}
+
+/// Parses the addresses. Invalid and repeated ones are reported and left out.
+fn read(report: &mut Report, texts: Vec<(&str, Spot<'_>)>) -> Vec<IpAddr> {
     let (mut addresses, mut known) = (Vec::new(), BTreeSet::new());
-    for (text, spot) in field.texts(report, "addresses") {
+    for (text, spot) in texts {
         let Some(ip) = report.ok(&spot, address::public_ip(text)) else { continue };
         if !known.insert(ip.to_string()) {
             report.at(&spot, "is the same address again; remove it");
@@ -29,7 +56,6 @@ pub fn addresses(report: &mut Report, field: Field<'_, '_, List>) -> Vec<IpAddr>
         }
         addresses.push(ip);
     }
-    report.show_list(field.key, &addresses);
     addresses
 }
 

@@ -6,6 +6,8 @@
 //! `report` collects errors and warnings, and the values that `check-config --show` prints. `report.nested` puts those
 //! values under a key. A *spot* is a value with its place in the file.
 
+use core::net::IpAddr;
+
 use super::file::{self, Spot};
 use super::gossip_address::{self, GossipAddresses};
 use super::metadata::{self, TagsBlame, TagsProblem};
@@ -16,8 +18,8 @@ use super::schema::status_page::{self, Shown};
 use super::schema::top::{self, Top};
 use super::section::Section;
 use super::{
-    Config, Log, NodeContext, Problem, ReadSecret, Server, apps, cluster, handlers, publish, safety, schema,
-    setup, tags,
+    Config, Log, NodeContext, Problem, ReadSecret, Server, apps, cluster, handlers, hosts, publish, safety,
+    schema, setup, tags,
 };
 use crate::agent;
 use crate::history::Page;
@@ -26,37 +28,55 @@ use crate::safety::Waiver;
 /// Reads the file for this machine, and checks it for every entry of `nodes`.
 pub fn read(
     report: &mut Report,
-    file: &file::Value<'_>,
+    mut file: file::Value<'_>,
     host_name: &str,
+    location: Option<(&str, IpAddr)>,
     secrets_allowed: &Result<(), String>,
     read_secret: ReadSecret<'_>,
 ) -> Config {
-    let mut root = Section::<Top>::open(report, &Spot { path: String::new(), value: file });
+    // Nodes notice by these hashes that their files differ. They must not depend on a server's current address.
+    let setup = setup::read(&file);
+    if let Some((host, addr)) = location {
+        hosts::replace(&mut file, host, addr);
+    }
+    let mut root = Section::<Top>::open(report, &Spot { path: String::new(), value: &file });
     root.use_defaults_of(root.get(&top::PROFILE, report));
     let nodes = Nodes::read(report, &root);
     let name = cluster::node_name(report, &root, host_name);
 
-    // If `nodes` does not list this machine, the file is read for its first entry instead. So `check-config` works on a
-    // workstation too.
-    let entry = nodes.find(name).or(nodes.iter().next());
+    // An unlisted member of a pool has its addresses at the top level. For any other machine that `nodes` does not list,
+    // the file is read for its first entry instead. So `check-config` works on a workstation too.
+    let is_pool = root.get(&top::POOL, &mut Report::default());
+    let is_pool_member = is_pool && root.is_set(&top::PUBLISH) && nodes.find(name).is_none();
+    let entry = if is_pool_member { None } else { nodes.find(name).or(nodes.iter().next()) };
     let mut secrets = SecretsCache::default();
     let mut context = NodeContext {
         name: entry.map_or(name, |entry| entry.name),
         entry,
         nodes: &nodes,
+        changing_address: location.map(|(_, addr)| addr),
         secrets_allowed,
         read_secret: &mut |path| secrets.read(path, read_secret),
         is_first_reading: true,
     };
     let mut config = read_node(report, &root, &mut context);
     config.servers = read_servers(report, &root, context, config.agent.clone());
-
-    // `setup` has hashes of the file, by which nodes notice that their files differ. The operator can turn that off in
-    // `safety.without`.
-    if !config.agent.safety.without.contains(&Waiver::SameSetup) {
-        config.agent.setup = setup::read(file);
+    if let Some((host, _)) = location {
+        config.host = Some(host.into());
     }
-    config.unlisted = nodes.unlisted(name).map(|text| Problem::unplaced(top::NODES.name(), text));
+    if is_pool_member {
+        config.servers.push(Server::of_pool_member(&config));
+    } else {
+        config.unlisted =
+            nodes.unlisted(name, is_pool).map(|text| Problem::unplaced(top::NODES.name(), text));
+    }
+    for server in config.servers.iter_mut().filter(|server| *server.name == *config.agent.membership.node) {
+        server.host.clone_from(&config.host);
+    }
+
+    if !config.agent.safety.without.contains(&Waiver::SameSetup) {
+        config.agent.setup = setup;
+    }
     config
 }
 
@@ -87,6 +107,7 @@ fn read_node(report: &mut Report, common: &Section<'_, Top>, context: &mut NodeC
         keys_file,
         status_page,
         setup: None,
+        changing_address: context.changing_address,
     };
     // Estimate the number of other servers from `members` and `join`, to warn a small cluster that has no witness.
     let peers = agent.membership.members.iter().filter(|name| ***name != *agent.membership.node).count();
@@ -108,6 +129,7 @@ fn read_node(report: &mut Report, common: &Section<'_, Top>, context: &mut NodeC
         programs: Vec::new(),
         unlisted: None,
         servers: Vec::new(),
+        host: hosts::host_in(root.field(&top::PUBLISH)).map(Into::into),
     }
 }
 
@@ -125,7 +147,9 @@ fn read_servers(
         }
         let mut entry_report = Report::default();
         let root = &common.overlaid(&entry.section);
-        context = NodeContext { name: entry.name, entry: Some(entry), is_first_reading: false, ..context };
+        let (name, changing_address) = (entry.name, None);
+        context =
+            NodeContext { name, entry: Some(entry), changing_address, is_first_reading: false, ..context };
 
         let gossip = gossip_address::read_for_node(&mut entry_report, root, &context, &mut agent.membership);
         agent.apps = apps::read(&mut entry_report, root, &context, gossip.advertise.map(|addr| addr.ip()));
@@ -143,11 +167,13 @@ fn read_tags(
     entry: Option<&ListedNode<'_>>,
     agent: &mut agent::Config,
 ) {
-    agent.publish = publish::addresses(report, root.field(&top::PUBLISH));
+    agent.publish = publish::of_server(report, root.field(&top::PUBLISH));
     publish::warn_of_other_servers(report, root, &agent.publish);
     agent.tags = report.nested(top::TAGS.name(), |report| tags::read(report, root, entry, &agent.apps));
     // Warn if a private gossip address would be published because `publish` is not set.
-    if let Some(text) = publish::private_default(agent, agent.membership.advertise.ip()) {
+    let has_host = hosts::host_in(root.field(&top::PUBLISH)).is_some();
+    if let Some(text) = publish::private_default(agent, agent.membership.advertise.ip()).filter(|_| !has_host)
+    {
         report.note(root.at, top::PUBLISH.name(), text);
     }
     if let Some(problem) = metadata::problem(agent) {

@@ -12,6 +12,7 @@ use super::schema::top;
 use super::{Config, Problem, metadata};
 use crate::agent::reload::Reload;
 use crate::membership::{Changeable, Timing};
+use crate::safety;
 
 impl Config {
     /// Adopts the settings that can change at run time and returns them for the agent. The others keep their
@@ -31,7 +32,12 @@ impl Config {
             (&top::MEMBERS.key, old_membership.members != membership.members),
             (&top::ALLOW.key, old_membership.allow != membership.allow),
             (&top::FORGET_AFTER.key, old_membership.forget_after != membership.forget_after),
-            (&top::SAFETY.key, running.safety != reloaded.safety),
+            (&top::POOL.key, running.safety.is_pool != reloaded.safety.is_pool),
+            (
+                &top::SAFETY.key,
+                running.safety
+                    != safety::Config { is_pool: running.safety.is_pool, ..reloaded.safety.clone() },
+            ),
             (&top::STATUS_PAGE.key, running.status_page != reloaded.status_page),
             (&top::LOG.key, self.log != new.log),
         ];
@@ -41,6 +47,7 @@ impl Config {
             changed.extend(tag_changes);
             running.tags = reloaded.tags;
             running.publish = reloaded.publish;
+            running.changing_address = reloaded.changing_address;
             running.apps = reloaded.apps;
             running.handlers = reloaded.handlers;
             running.setup = reloaded.setup;
@@ -69,6 +76,7 @@ impl Config {
             keys_file: reloaded.keys_file,
             tags: running.tags.clone(),
             publish: running.publish.clone(),
+            changing_address: running.changing_address,
             apps: running.apps.clone(),
             handlers: running.handlers.clone(),
             safety: running.safety.clone(),

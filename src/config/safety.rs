@@ -24,6 +24,8 @@ pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
         witness_min,
         half_delay: section.get(&safety::HALF_DELAY, report),
         has_nodes: file.is_set(&top::NODES),
+        // The reader of `nodes` reports a mistake in this key.
+        is_pool: file.get(&top::POOL, &mut Report::default()),
         // `half_delay` is how long exactly half of a cluster waits before it acts, such as one node of two. The
         // deadtime rule may end that wait early for a pair of nodes, unless the operator has set `half_delay`.
         pair_deadtime: !section.is_set(&safety::HALF_DELAY),

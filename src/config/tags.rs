@@ -112,6 +112,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> NameUse {
             | Name::Setup
             | Name::Changed
             | Name::Newcomer
+            | Name::Host
             | Name::Renewal
             | Name::Fingerprint,
         ) => true,

@@ -54,6 +54,7 @@ impl Driver {
             Action::Audit { questions } => self.start_audit(now, questions),
             Action::HandOver { job, input } => self.start_hand_over(now, job, input),
             Action::Standby { job } => self.start_standby_job(now, job),
+            Action::Upkeep { job, input } => self.start_upkeep(now, job, input),
             Action::History { job, input } => self.start_history(now, job, input),
             // An operator's restart executes the program on disk, which may be an upgrade. Any other restart executes
             // the running program again.

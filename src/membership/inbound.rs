@@ -125,6 +125,11 @@ impl Membership {
         self.inbound.is_ping_awaited && self.running_peers().any(|peer| peer.state == State::Alive)
     }
 
+    /// Whether a peer's ping has reached this process.
+    pub fn was_pinged(&self) -> bool {
+        self.own_name.was_pinged()
+    }
+
     /// Records that `node` has answered a probe over TCP. After several such answers, this fetches that peer's member
     /// list. Accusations normally arrive over UDP, so while UDP is blocked, only the list shows that this node is
     /// accused.

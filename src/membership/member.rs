@@ -197,7 +197,7 @@ impl Member {
     }
 
     /// Whether it is running according to the cluster, and not just according to the state file.
-    pub(super) fn is_known_to_run(&self) -> bool {
+    pub fn is_known_to_run(&self) -> bool {
         self.state.is_running() && self.heard
     }
 

@@ -34,6 +34,10 @@ impl OwnName {
         }
     }
 
+    pub fn was_pinged(&self) -> bool {
+        self.pinged_at.is_some()
+    }
+
     /// Records a conflicting claim, unless this node was pinged by its name recently.
     pub fn claimed_at(&mut self, now: Instant, addr: SocketAddr) {
         if self.pinged_at.is_none_or(|at| now.since(at) > PING_GAP_MAX) {

@@ -23,6 +23,8 @@ pub struct Config {
     /// The configuration has the setting `nodes`, which lists all servers. They are then all meant to have the same
     /// file.
     pub has_nodes: bool,
+    /// Set if servers that `nodes` does not list may join, and come and go.
+    pub is_pool: bool,
     /// How long a node waits before it acts if fewer than half of the voters are alive, or `None` if it never acts
     /// then.
     pub minority_delay: Option<Duration>,
@@ -52,6 +54,8 @@ names! {
         SameSetup = "same-setup",
         /// The warning about DNS records of a site's names that get no failover.
         AllRecords = "all-records",
+        /// The daemon's updates of picored's files for the web server, each with a reload.
+        WebUpdates = "web-updates",
     }
 }
 

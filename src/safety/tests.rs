@@ -28,6 +28,7 @@ impl Default for Config {
             half_delay: Duration::from_secs(15),
             pair_deadtime: true,
             has_nodes: false,
+            is_pool: false,
             minority_delay: None,
             on_no_quorum: OnNoQuorum::Freeze,
             node_down_after: Duration::from_secs(5),

@@ -83,6 +83,8 @@ pub enum Name<'a> {
     Changed,
     /// The node is new, and no other server has reached its web port yet.
     Newcomer,
+    /// The current address of the host name in the node's `publish`.
+    Host,
     /// Another server, whose web server would make the node's renewal of a certificate fail.
     Renewal,
     /// Whether the node can run a handler, and the number and hash of its last run. The subject is `HANDLER` or

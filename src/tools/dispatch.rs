@@ -3,7 +3,8 @@
 use core::time::Duration;
 use std::path::PathBuf;
 
-use super::commands::{client, cron, private_page, requests, stuck_daemon, uptime, withdraw};
+use super::client;
+use super::commands::{cron, private_page, requests, stuck_daemon, uptime, withdraw};
 use super::release;
 use super::standby;
 use crate::control::Request;

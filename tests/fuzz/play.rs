@@ -190,6 +190,7 @@ impl Play {
             }
             Action::HandOver { job, .. } => self.agent.handle_hand_over(now, job, Some("web\ton\n")),
             Action::Standby { job } => self.agent.handle_standby_job(now, job, Ok("")),
+            Action::Upkeep { job, .. } => self.agent.handle_upkeep(now, job, Ok("")),
             Action::Audit { .. } => self.agent.handle_audit(now, ""),
             Action::History { job, .. } => self.agent.handle_history(now, job, Ok("")),
             Action::Reload { client } => {

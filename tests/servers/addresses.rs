@@ -1,4 +1,4 @@
-//! Changes a server's addresses, and follows the recipe in `etc/docs/addresses.md`.
+//! Changes a server's addresses that the configuration has as fixed.
 
 use std::time::Duration;
 
@@ -10,11 +10,9 @@ use crate::site::{self, NODES, THREE};
 const OLD: &str = "198.51.100.7";
 const NEW: &str = "198.51.100.99";
 
-fn recipe() -> [&'static str; 2] {
-    let blocks = include_str!("../../etc/docs/addresses.md").split("```").skip(1).step_by(2);
-    let blocks: Vec<_> = blocks.map(|block| block.split_once('\n').expect("a block has lines").1).collect();
-    blocks.try_into().expect("the test uses every block")
-}
+/// The script from the manual of version 0.9, which operators have pasted, and its line for cron.
+const SCRIPT: &str = include_str!("follow-address-0.9.txt");
+const CRON_COMMAND: &str = "flock -n -o /run/follow-address.lock follow-address";
 
 fn deploy(net: &Net, nodes: &str, par1: Value) {
     let desk = net.at("desk");
@@ -64,10 +62,9 @@ fn assert_is_repaired(net: &Net, servers: &[&str]) {
 }
 
 #[test]
-fn the_recipe_follows_a_router_whose_old_address_goes_to_a_stranger() {
+fn the_script_of_0_9_follows_a_router_whose_old_address_goes_to_a_stranger() {
     let Some(mut net) = site::with_bind(THREE, &format!("home A {OLD}")) else { return };
     let servers = ["fra1", "par1", "nyc1"];
-    let [script, cron_file] = recipe();
 
     // par1 has a private address. The router does not lead its own connections back to it.
     net.add("router", OLD);
@@ -79,11 +76,10 @@ fn the_recipe_follows_a_router_whose_old_address_goes_to_a_stranger() {
 
     deploy(&net, NODES, json!({ "publish": [OLD] }));
     for server in servers.map(|name| net.at(name)) {
-        server.write("/usr/local/sbin/follow-address", script);
+        server.write("/usr/local/sbin/follow-address", SCRIPT);
         server.run("chmod 755 /usr/local/sbin/follow-address; echo nameserver 192.0.2.53 >/etc/resolv.conf");
     }
-    let command = cron_file.split_once("* * * * * root ").expect("it runs every minute").1;
-    let follow = |name| net.at(name).code(command).1;
+    let follow = |name| net.at(name).code(CRON_COMMAND).1;
     assert_eq!(servers.map(follow), ["", "", ""]);
     assert!(!par1.run("picored doctor --json").contains(r#""test":"address""#));
 

@@ -36,6 +36,7 @@ impl Agent {
             expected: &expected,
             // Until the handlers have run once, the expected servers keep their votes even if they do not answer.
             first_run_done: !self.delivery.awaits_first_run(now),
+            is_pool: self.rules.config.is_pool,
             is_published: &|node| self.delivery.jobs().any(|(_, job)| job.record().has_address_of(node)),
         };
         self.rules.votes = self.rules.voters.update(now, &view);
@@ -81,6 +82,7 @@ fn voters_of<'a>(membership: &'a Membership, me: &str) -> Vec<Voter<'a>> {
         alive: is_alive(member),
         suspect: member.state == State::Suspect,
         left: member.state == State::Left,
+        since: member.since,
         replaced_by: replaced_by(member),
     };
     membership.members().map(voter).collect()

@@ -5,11 +5,15 @@
 //! tag `t.new`, and counts as unreachable. Once an observer reports that its probe was answered, the server clears the
 //! flag for good. It also clears the flag if the setting `outside` turns the observers off for all its apps, because no
 //! such report would ever come.
+//!
+//! A server that has moved to another address needs a new admission (`changing_address.rs`). A stranger may have that
+//! address, so an open port is not enough: the observer must get the site there, and a peer's ping must arrive.
 
+use core::net::IpAddr;
 use std::rc::Rc;
 
 use crate::agent::{Agent, OwnApp};
-use crate::membership::Membership;
+use crate::membership::{Member, Membership};
 use crate::safety::outside;
 use crate::safety::ranking::Verdict;
 use crate::tags::Name;
@@ -32,10 +36,14 @@ impl Agent {
             return;
         }
         let me = &self.identity.node;
+        let moved_to = self.identity.changing_address;
+        let subject = moved_to.map_or_else(|| me.clone(), outside::subject);
         let is_reached = |own: &OwnApp| {
             let running = self.membership.members().filter(|member| member.state.is_running());
             let mut tags = running.filter_map(|member| member.tags().get(Name::Observer(own.name())));
-            tags.any(|tag| outside::has_answered(tag, me))
+            tags.any(|tag| outside::has_answered(tag, &subject))
+                // If the firewalls admit only a CDN, no observer will ever get the site.
+                || (moved_to.is_some() && own.observer.is_closed_by_choice())
         };
         // One reached app is enough: an app that is down is not probed, and all apps are behind the same firewall.
         let mut observed = self
@@ -47,7 +55,8 @@ impl Agent {
         let mut others = instances.filter(|other| other.node != *me).peekable();
 
         let has_no_observed_app = observed.peek().is_none();
-        self.identity.admission = if has_no_observed_app || observed.any(is_reached) {
+        let is_pinged = moved_to.is_none() || self.membership.was_pinged();
+        self.identity.admission = if is_pinged && (has_no_observed_app || observed.any(is_reached)) {
             Admission::Granted
         } else if others.peek().is_some() && others.all(|other| other.verdict() == Verdict::Dead) {
             Admission::Needed
@@ -55,6 +64,11 @@ impl Agent {
             Admission::Awaited
         };
     }
+}
+
+/// The address at which `member` waits for its admission, if it has moved.
+pub fn unproven_address(member: &Member) -> Option<IpAddr> {
+    member.tags().get(Name::Host).filter(|_| member.tags().has(Name::Newcomer))?.parse().ok()
 }
 
 /// The servers that wait for their admission.

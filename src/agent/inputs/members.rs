@@ -9,6 +9,7 @@ use crate::agent::logging::event_text;
 use crate::agent::logging::throttle::Kind;
 use crate::delivery::{EventKind, MemberEvent, Occurrence};
 use crate::membership::Event as Gossip;
+use crate::tags::Name;
 use crate::time::Instant;
 
 impl Agent {
@@ -118,7 +119,10 @@ impl Agent {
                 // `status`.
                 self.log_throttle.resolve(Kind::Conflict, &event_text::conflict(&node, to));
                 self.compare_app_tags(now, &node);
-                self.node_news(EventKind::NodeAddress, &node);
+                // A server with a changing address is expected to move.
+                if self.membership.member(&node).is_some_and(|member| !member.tags().has(Name::Host)) {
+                    self.node_news(EventKind::NodeAddress, &node);
+                }
             }
             Gossip::Forgotten { node } => {
                 self.transitions.forget(&node);

@@ -4,6 +4,7 @@ pub mod absence;
 pub mod admission;
 mod app_tags;
 pub mod attempts;
+pub mod changing_address;
 pub mod copies;
 pub mod evidence;
 pub mod failures;

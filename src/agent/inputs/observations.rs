@@ -37,6 +37,11 @@ impl Observer {
         Some(outside::tag(servers.as_deref()?, addresses, removed))
     }
 
+    /// Whether the observers cannot reach most servers, so that the port counts as closed on purpose.
+    pub fn is_closed_by_choice(&self) -> bool {
+        self.0.as_ref().is_some_and(|known| known.reports.is_closed_by_choice())
+    }
+
     /// The servers that the rule keeps out of DNS. A removed server is not listed if no node other than itself can
     /// observe the app, because nobody could then report that it is reachable again.
     pub fn unreachable(&self, membership: &Membership, me: &str, app: &str) -> Vec<Rc<str>> {

@@ -8,6 +8,7 @@
 use std::rc::Rc;
 
 use crate::agent::Agent;
+use crate::agent::inputs::admission::unproven_address;
 use crate::agent::inputs::observations::{Observations, observers};
 use crate::agent::inputs::observer_probes::{address_probe, server_probes};
 use crate::agent::inputs::probes::ProbeBuilder;
@@ -96,9 +97,14 @@ impl Agent {
                 let observation = continue_or_begin(&mut before, instance.node.clone(), now);
                 wanted.extend(server_probes(builder, reports, instance, &observation).into_iter().flatten());
                 observations.push(observation);
-                // A server with several addresses also gets an observation and a probe for each of them.
-                for &addr in instance.addrs.iter().filter(|_| instance.addrs.len() > 1) {
-                    let observation = continue_or_begin(&mut before, outside::subject(addr), now);
+                // A server with several addresses also gets an observation and a probe for each of them. So does an
+                // address to which a server has moved.
+                let unproven = self.membership.member(&instance.node).and_then(unproven_address);
+                for &addr in
+                    instance.addrs.iter().filter(|&&addr| instance.addrs.len() > 1 || unproven == Some(addr))
+                {
+                    let mut observation = continue_or_begin(&mut before, outside::subject(addr), now);
+                    observation.is_proof = unproven == Some(addr);
                     wanted.extend(address_probe(builder, reports, addr, &observation));
                     addresses.push(observation);
                 }

@@ -87,7 +87,7 @@ fn as_observed(
 
     let mut probe = WantedProbe { since: observation.since, every, ..probe };
     // With `auto`, only connect to the port. There is then no response to compare with those of healthy peers.
-    if outside.is_auto {
+    if outside.is_auto && !observation.is_proof {
         probe.request = None;
         probe.healthy_peers = Vec::new().into();
     }

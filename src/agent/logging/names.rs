@@ -74,6 +74,7 @@ names! {
         Config = "config",
         Advertise = "advertise",
         AddressChanged = "address-changed",
+        WebFiles = "web-files",
         NoInit = "no-init",
         Stop = "stop",
         Stopping = "stopping",

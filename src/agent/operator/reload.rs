@@ -3,6 +3,7 @@
 
 use core::net::IpAddr;
 
+use crate::agent::inputs::admission::Admission;
 use crate::agent::logging::event_text;
 use crate::agent::operator::Result;
 use crate::agent::operator::keys::KeySource;
@@ -27,6 +28,7 @@ pub struct Reload {
     pub keys_file: Option<Box<str>>,
     pub tags: Vec<(Box<str>, Box<str>)>,
     pub publish: Vec<IpAddr>,
+    pub changing_address: Option<IpAddr>,
     pub apps: Vec<AppConfig>,
     pub handlers: Vec<delivery::Config>,
     pub safety: safety::Config,
@@ -75,6 +77,11 @@ impl Agent {
         self.rules.expected = membership.members.clone();
         self.membership.reconfigure(now, membership);
         self.identity.tags = tags;
+        // An address from DNS needs an admission, unless this server has it already.
+        if reload.changing_address.is_some_and(|addr| !self.identity.publish.contains(&addr)) {
+            self.identity.admission = Admission::Awaited;
+        }
+        self.identity.changing_address = reload.changing_address;
         self.identity.publish = publish;
         self.identity.setup = reload.setup;
         // The apps. The web server's files may have changed with them, so test the hand-over again.

@@ -6,3 +6,4 @@ pub mod hints;
 pub mod state;
 pub mod tags;
 mod turn_tag;
+pub mod web_files;

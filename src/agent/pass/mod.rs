@@ -123,6 +123,8 @@ impl Agent {
         self.drain_delivery(now);
         self.drain_hand_over(now);
         self.start_standby_jobs(now);
+        self.start_address_search(now);
+        self.update_web_files(now);
         self.update_tags(now);
     }
 

@@ -33,6 +33,7 @@ pub fn reload(ring: KeyRing, file: Option<&str>) -> Reload {
         keys: ring,
         keys_file: file.map(Into::into),
         status_page: None,
+        changing_address: None,
         setup: None,
         tags: config.tags,
         publish: config.publish,

@@ -21,7 +21,7 @@ use super::schema::app::{self, App, ChecksWord, FlakyWord, OverloadWord};
 use super::schema::top::{self, Top};
 use super::section::Section;
 use super::web_check::LocalServer;
-use super::{NodeContext, address, publish, verify, version};
+use super::{NodeContext, address, hosts, publish, verify, version};
 use crate::agent::AppConfig;
 use crate::check::{CheckConfig, names};
 use crate::safety::{AppPolicy, Verify};
@@ -36,8 +36,10 @@ pub fn read(
     gossip: Option<IpAddr>,
 ) -> Vec<AppConfig> {
     // Mistakes in the node's `publish` are reported elsewhere, so this report is discarded.
-    let addr =
-        publish::addresses(&mut Report::default(), root.field(&top::PUBLISH)).first().copied().or(gossip);
+    let first = publish::of_server(&mut Report::default(), root.field(&top::PUBLISH)).first().copied();
+    // The address of a host name is not known here. The checks do not run then, so any address will do.
+    let has_host = hosts::host_in(root.field(&top::PUBLISH)).is_some();
+    let addr = if has_host { Some(Ipv4Addr::LOCALHOST.into()) } else { first.or(gossip) };
     let members = root.field(&top::APPS).members(report);
     let names: Vec<&str> = members.iter().map(|(name, ..)| *name).collect();
     // The apps that this node's entry lists. `None` means that it serves all apps.
@@ -48,7 +50,8 @@ pub fn read(
         if let Err(why) = address::plain_name(name) {
             report.problem(*at, &spot.path, why);
         }
-        let is_served = served.as_ref().is_none_or(|served| served.contains(name));
+        let is_served = served.as_ref().is_none_or(|served| served.contains(name))
+            && !(context.is_pool_member() && has_listed_primary(spot));
         apps.push(report.nested(name, |report| match is_served {
             true => read_app(report, name, spot, context, addr),
             false => read_unserved_app(report, name, spot, context, addr),
@@ -56,6 +59,14 @@ pub fn read(
     }
     apps.sort_unstable_by(|a, b| a.check.name.cmp(&b.check.name));
     apps
+}
+
+/// Whether the app has a primary with standbys. Only the servers in `nodes` can have those roles.
+fn has_listed_primary(spot: &Spot<'_>) -> bool {
+    // The app's mistakes are reported when it is read.
+    let quiet = &mut Report::default();
+    let section = Section::<App>::open(quiet, spot);
+    backups::read(quiet, &section).is_some_and(|backup| backup.named_primary().is_some())
 }
 
 /// Reads an app that this node does not serve. Its checks never run here. They are still read, because the default of

@@ -31,7 +31,7 @@ pub static BIND: Setting<Top, Option<Text>> = text("bind", 1..=64, Format::Socke
 pub static ADVERTISE: Setting<Top, Option<Text>> = text("advertise", 1..=64, Format::Socket);
 
 pub static PUBLISH: Setting<Top, List> =
-    set("publish", 0..=ADDRESSES_PER_INSTANCE_MAX, &texts(1..=64, Format::Ip));
+    set("publish", 0..=ADDRESSES_PER_INSTANCE_MAX, &texts(1..=254, Format::IpOrHost));
 
 pub static JOIN: Setting<Top, List> = set("join", 0..=MEMBERS_MAX, &texts(1..=300, Format::JoinTarget));
 
@@ -39,6 +39,8 @@ pub static MEMBERS: Setting<Top, List> = set("members", 0..=MEMBERS_MAX, &texts(
 
 pub static NODES: Setting<Top, Map> =
     map("nodes", NODES_MAX, Format::NodeName, &Type::Object(ObjectKind::Node));
+
+pub static POOL: Setting<Top, bool> = flag("pool");
 
 pub static PROFILE: Setting<Top, Profile> = word("profile", Profile::Picored.as_str());
 
@@ -138,6 +140,7 @@ impl Object for Top {
         &JOIN.key,
         &MEMBERS.key,
         &NODES.key,
+        &POOL.key,
         &PROFILE.key,
         &PROBE_INTERVAL.key,
         &PROBE_TIMEOUT.key,

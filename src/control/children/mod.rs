@@ -6,3 +6,4 @@
 pub mod look_up;
 pub mod marks;
 pub mod proof;
+pub mod upkeep;

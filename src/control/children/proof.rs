@@ -2,12 +2,13 @@
 //!
 //! The fields of a line are separated by tabs. Each app has a line of the first kind below, and perhaps one of the
 //! second ([`SiteProof`]). After all apps comes a line of the third kind for each [`FailingServer`]. Its first field is
-//! empty.
+//! empty. The last line is there if the daemon is to keep picored's files for the web server current.
 //!
 //! ```text
 //! APP  PROTECTION  [worked]
 //! APP  read-only
 //!      renewal     SERVER
+//!      updates
 //! ```
 
 use crate::safety::hand_over::Protection;
@@ -16,6 +17,9 @@ use crate::safety::hand_over::Protection;
 const REFUSES_WRITES: &str = "\tread-only";
 /// The start of a line that names a [`FailingServer`].
 const RENEWAL_FAULT: &str = "\trenewal\t";
+
+/// The line that asks the daemon to keep picored's files for the web server current.
+pub const WANTS_UPDATES: &str = "\tupdates\n";
 
 /// The result of testing one app's hand-over on this server.
 #[derive(Debug, PartialEq)]
@@ -63,9 +67,13 @@ impl FailingServer<'_> {
 pub struct ProofMessage<'a>(pub &'a str);
 
 impl<'a> ProofMessage<'a> {
-    /// Whether any site is set up for the hand-over. Otherwise the child prints nothing.
+    /// Whether any site is set up for the hand-over. Each has a line, and those come first.
     pub fn has_sites(self) -> bool {
-        !self.0.is_empty()
+        !self.0.is_empty() && self.0 != WANTS_UPDATES
+    }
+
+    pub fn wants_updates(self) -> bool {
+        self.0.ends_with(WANTS_UPDATES)
     }
 
     /// The result for one app. Its protection is `Off` if its line is missing, or has an unknown word.

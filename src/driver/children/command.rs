@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::names::{
-    AUDIT, CONFIG, COPY, EXEC, HAND_OVER, KEYS, PARSE, READ, RESOLVE, SECRETS, STATE, STORE, WRITE,
+    AUDIT, CONFIG, COPY, EXEC, HAND_OVER, KEYS, PARSE, READ, RESOLVE, SECRETS, STATE, STORE, UPKEEP, WRITE,
 };
-use crate::agent::{HandOverJob, HistoryJob, StandbyJob};
+use crate::agent::{HandOverJob, HistoryJob, StandbyJob, UpkeepJob};
 use crate::check::attempt::Target;
 use crate::check::{https, version};
 use crate::config::keys;
@@ -124,6 +124,11 @@ impl<'a> ChildCommand<'a> {
     /// Builds the command for a task of a standby or its primary, such as copying the data.
     pub fn standby(job: StandbyJob, config: &Path) -> Self {
         Self::internal(&[&COPY, &job.as_str(), &config], String::new())
+    }
+
+    /// Builds the command that looks for this server's new address, or updates the web server's files.
+    pub fn upkeep(job: UpkeepJob, config: &Path, input: String) -> Self {
+        Self::internal(&[&UPKEEP, &job.as_str(), &config], input)
     }
 
     /// Builds the command that writes `text` to the state file.

@@ -18,7 +18,8 @@ mod startup;
 pub(super) use command::store_command;
 pub use command::{ChildCommand, trampoline};
 pub use names::{
-    AUDIT, CONFIG, COPY, EXEC, HAND_OVER, KEYS, PARSE, READ, RESOLVE, SECRETS, STATE, STORE, TRY, WRITE,
+    AUDIT, CONFIG, COPY, EXEC, HAND_OVER, KEYS, PARSE, READ, RESOLVE, SECRETS, STATE, STORE, TRY, UPKEEP,
+    WRITE,
 };
 pub use process::Child;
 pub(super) use process::is_running;

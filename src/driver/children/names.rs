@@ -10,6 +10,8 @@ pub const RESOLVE: &str = "__resolve";
 pub const AUDIT: &str = "__audit";
 /// The internal command that starts, ends or tests the proxying of visitors to another server: `__hand-over STEP CONFIG`.
 pub const HAND_OVER: &str = "__hand-over";
+/// The internal command that follows a changing address, or updates the web server's files: `__upkeep STEP CONFIG`.
+pub const UPKEEP: &str = "__upkeep";
 /// The internal command that copies a primary's data: `__copy STEP CONFIG`.
 pub const COPY: &str = "__copy";
 

@@ -1,6 +1,6 @@
 //! Why a child was started. When it exits, the driver uses this to pass its result to the right place.
 
-use crate::agent::{AttemptId, HandOverJob, HistoryJob, StandbyJob};
+use crate::agent::{AttemptId, HandOverJob, HistoryJob, StandbyJob, UpkeepJob};
 use crate::check::attempt::Target;
 use crate::delivery::RunId;
 use crate::delivery::runs::secrets::Secrets;
@@ -46,6 +46,8 @@ pub enum DiskJob {
     HandOver(HandOverJob),
     /// Inspects a site's data, or copies it from the primary.
     Standby(StandbyJob),
+    /// Looks for this server's new address, or updates the web server's files.
+    Upkeep(UpkeepJob),
 }
 
 /// Prepares a handler's output for display.

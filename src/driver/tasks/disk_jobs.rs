@@ -9,7 +9,7 @@
 
 use core::time::Duration;
 
-use crate::agent::{HandOverJob, StandbyJob};
+use crate::agent::{HandOverJob, StandbyJob, UpkeepJob};
 use crate::check::attempt::Exit;
 use crate::delivery::Signal;
 use crate::driver::children::{Child, ChildCommand, DiskJob, Purpose};
@@ -32,10 +32,13 @@ impl DiskJob {
             // Shorter than the time for which the command line waits for a reply.
             Self::ReadConfig | Self::WriteKeys => 7,
             // These may ask name servers. The audit does so to compare DNS with the published sets.
-            Self::History(_) | Self::Audit | Self::Standby(StandbyJob::LookUp) => 60,
+            Self::History(_)
+            | Self::Audit
+            | Self::Standby(StandbyJob::LookUp)
+            | Self::Upkeep(UpkeepJob::Locate) => 60,
             Self::HandOver(HandOverJob::Mark) => 10,
-            // This tests the hand-over, with several requests for each site.
-            Self::HandOver(HandOverJob::Prove) => 600,
+            // These make several requests for each site.
+            Self::HandOver(HandOverJob::Prove) | Self::Upkeep(UpkeepJob::WebFiles) => 600,
             // Inspecting the primary's data may count all rows of a site's database.
             Self::Standby(StandbyJob::Inspect) => 600,
             // A first copy may have many gigabytes.
@@ -57,7 +60,7 @@ impl DiskJob {
         match self {
             Self::WriteState | Self::History(_) => "write it",
             Self::ReadSecrets(_) => "read it",
-            Self::ReadConfig | Self::Audit => "read the configuration",
+            Self::ReadConfig | Self::Audit | Self::Upkeep(_) => "read the configuration",
             Self::WriteKeys | Self::HandOver(_) => "write them",
             Self::Standby(_) => "copy the data",
         }
@@ -127,6 +130,7 @@ impl Driver {
             }
             DiskJob::HandOver(job) => self.hand_over_ended(now, *job, result),
             DiskJob::Standby(job) => self.standby_job_ended(now, *job, result),
+            DiskJob::Upkeep(job) => self.upkeep_ended(now, *job, result),
             DiskJob::History(job) => self.history_ended(now, *job, result),
         }
     }

@@ -1,12 +1,12 @@
-//! Starts two kinds of children, and passes their results to the agent.
+//! Starts three kinds of children, and passes their results to the agent.
 //!
 //! The children for the hand-over test it, or write its marks. The children for a site with a standby copy the data,
-//! inspect it on the primary, or look up which servers are in DNS.
+//! inspect it on the primary, or look up which servers are in DNS. Those for the upkeep follow changing addresses.
 
 use std::borrow::Cow;
 
 use super::disk_jobs::DiskResult;
-use crate::agent::{HandOverJob, LogEvent, StandbyJob};
+use crate::agent::{HandOverJob, LogEvent, StandbyJob, UpkeepJob};
 use crate::check::attempt::Exit;
 use crate::driver::children::{ChildCommand, DiskJob};
 use crate::driver::{Driver, log};
@@ -39,6 +39,22 @@ impl Driver {
 
     pub fn standby_job_ended(&mut self, now: Instant, job: StandbyJob, result: DiskResult<'_>) {
         self.agent.handle_standby_job(now, job, output_of(result).as_deref().map_err(String::as_str));
+    }
+
+    pub fn start_upkeep(&mut self, now: Instant, job: UpkeepJob, input: String) {
+        let child = ChildCommand::upkeep(job, &self.reader.path, input);
+        if let Err(why) = self.start_disk_job(now, DiskJob::Upkeep(job), child) {
+            self.upkeep_ended(now, job, Err(why));
+        }
+    }
+
+    pub fn upkeep_ended(&mut self, now: Instant, job: UpkeepJob, result: DiskResult<'_>) {
+        // This child explains its own failures, so its exit code would add nothing.
+        let output = match result {
+            Ok((Exit::Code(1..), why)) if !why.is_empty() => Err(String::from_utf8_lossy(why).trim().into()),
+            result => output_of(result),
+        };
+        self.agent.handle_upkeep(now, job, output.as_deref().map_err(String::as_str));
     }
 }
 

@@ -12,6 +12,7 @@ use super::Familiarity;
 use crate::membership::previous_owner::PreviousOwner;
 use crate::membership::wire_addr::WireAddr;
 use crate::membership::{Event, Member, Membership, State};
+use crate::tags::Name;
 use crate::time::Instant;
 use crate::wire::Alive;
 
@@ -47,6 +48,10 @@ impl Membership {
         self.apply_alive(now, alive, addr, Familiarity::Known);
         if let Some(member) = self.table.get_mut(alive.node) {
             member.previous_owner = Some(Box::new(previous));
+            // A server with a changing address is expected to move, so that does not lengthen its hold.
+            if member.tags().has(Name::Host) {
+                member.absences.flaps = 0;
+            }
         }
     }
 

@@ -19,6 +19,8 @@ use crate::time::Instant;
 pub struct Observation {
     /// The server's name. If a single address is observed, this is a name made from that address.
     pub node: Rc<str>,
+    /// Set for an address to which a server has moved. The probe then requests the site, and the tag lists an answer too.
+    pub is_proof: bool,
     /// When the observation began.
     pub since: Instant,
     /// When the first probe of the current run of failures ended.
@@ -106,11 +108,12 @@ impl Observation {
 ///
 /// `removed` lists the servers that the outside rule has taken out of DNS. `addresses` are the observations of single
 /// addresses of servers that have several. They are listed only if they do not answer, and only in the room that
-/// `servers` leave.
+/// `servers` leave. An address to which a server has moved is also listed if it answers.
 pub fn tag(servers: &[Observation], addresses: &[Observation], removed: &[Rc<str>]) -> String {
     let with = |opinion| addresses.iter().filter(move |address| address.opinion == Some(opinion));
     let mut tag = String::new();
-    let observations = servers.iter().chain(with(Opinion::Fails)).chain(with(Opinion::FirstFailed));
+    let proofs = with(Opinion::Answers).filter(|address| address.is_proof);
+    let observations = proofs.chain(servers).chain(with(Opinion::Fails)).chain(with(Opinion::FirstFailed));
     for Observation { node, opinion, .. } in observations.take(OBSERVED_MAX) {
         let stays_removed = *opinion != Some(Opinion::Answers) && removed.contains(node);
         let opinion = if stays_removed { Some(Opinion::Removed) } else { *opinion };

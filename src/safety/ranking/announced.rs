@@ -3,7 +3,7 @@
 
 use core::net::IpAddr;
 
-use super::instance::{Instance, Probe, Untried};
+use super::instance::{Addressing, Instance, Probe, Untried};
 use super::position::{Position, Stage};
 use super::tags::{KeptPlace, SelfReport};
 use crate::check::AppState;
@@ -111,6 +111,7 @@ impl Instance {
             last_failure: None,
             addrs: addrs.into(),
             old_address: None,
+            addressing: addressing(member),
             report: SelfReport::default(),
             stage: Stage::Ready,
             copied_at: 0,
@@ -135,4 +136,12 @@ fn old_address(member: &Member, addrs: &[IpAddr]) -> Option<IpAddr> {
         && view::new_address(member).is_some()
         && addrs.contains(&gossip);
     if has_moved { Some(gossip) } else { None }
+}
+
+fn addressing(member: &Member) -> Addressing {
+    match (member.tags().has(Name::Host), member.tags().has(Name::Newcomer)) {
+        (false, _) => Addressing::Fixed,
+        (true, false) => Addressing::Proven,
+        (true, true) => Addressing::Unproven,
+    }
 }

@@ -49,6 +49,8 @@ pub struct Instance {
     /// The address that a failed server with several addresses seems to have left; see [`crate::view::new_address`]. It
     /// is rare, so it is boxed.
     pub old_address: Option<Box<IpAddr>>,
+    /// Whether the server's first address changes, and whether it is proven.
+    pub(in crate::safety) addressing: Addressing,
     /// What the server says about the app beyond its state.
     pub(in crate::safety) report: SelfReport,
     /// What the server can do now as a primary or read-only standby. It is `Ready` in apps without these roles.
@@ -71,6 +73,16 @@ pub struct Instance {
     pub(in crate::safety) probe: Probe,
     /// The verify rule's probe has found an open port, but no sign that the app works.
     pub(in crate::safety) is_only_open: bool,
+}
+
+/// Whether a server's `publish` has a host name, whose address changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Addressing {
+    Fixed,
+    /// The server has been reached at its current address.
+    Proven,
+    /// The current address has only come from DNS, so a stranger may have it.
+    Unproven,
 }
 
 /// Why a running node announces no check result for an app.

@@ -8,7 +8,7 @@
 //! A server's `report` has what it says about itself: `finding` is its own verdict, and `latest` is what its most
 //! recent checks show. It is *good* if it announces `up`, and other nodes have found it neither silent nor unreachable.
 
-use super::instance::{Fault, Instance, Probe};
+use super::instance::{Addressing, Fault, Instance, Probe};
 use super::tags::Latest;
 use super::verdict::{Rank, Verdict};
 use crate::check::AppState;
@@ -132,8 +132,8 @@ impl Instance {
         self.verdict() == Verdict::Down && is_open
     }
 
-    /// Whether the server has announced that it has lost its address. Someone else may have that address by now.
+    /// Whether the server has announced that it has lost its address, or has yet to prove it. Someone else may have it.
     pub(super) fn has_lost_address(&self) -> bool {
-        self.report.finding == Some(Verdict::Unreachable)
+        self.report.finding == Some(Verdict::Unreachable) || self.addressing == Addressing::Unproven
     }
 }

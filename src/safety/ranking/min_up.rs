@@ -3,7 +3,7 @@
 //! published addresses stay, and with a list of addresses those are published instead. `choice.rs` calls the rule.
 
 use super::choice::Chooser;
-use super::instance::Instance;
+use super::instance::{Addressing, Instance};
 use crate::safety::addresses::{self, Address, sorted, union};
 use crate::safety::{AllDown, MinUp, Reason};
 
@@ -56,15 +56,31 @@ impl Chooser<'_> {
     /// published already, because after overlapping runs that belief is only a guess.
     ///
     /// On the other hand, the server may still have the address, and only be behind a firewall. So no run is made just
-    /// to remove it: if the set has a lost address and adds no new one, the result is `None`.
+    /// to remove it: if the set has a lost address and adds no new one, the result is `None`. That does not hold for
+    /// an address from which its server has moved, which is removed as long as any other remains.
     ///
     /// `chosen` are the addresses that the servers' own verdicts put into DNS. One of those has a new owner, and is not
     /// lost.
     pub(super) fn without_lost(&self, set: Vec<Address>, chosen: &[Address]) -> Option<Vec<Address>> {
         let lost = addresses::difference(&self.addresses_of(&Instance::has_lost_address), chosen);
-        let rest = addresses::difference(&set, &lost);
-        let adds = !addresses::difference(&rest, self.published.unwrap_or_default()).is_empty();
-        if rest.len() == set.len() || adds { Some(rest) } else { None }
+        let mut rest = addresses::difference(&set, &lost);
+        if rest.len() == set.len() && !rest.iter().any(|address| self.is_left_behind(address)) {
+            return Some(rest);
+        }
+
+        let published = self.published.unwrap_or_default();
+        rest.retain(|address| !self.is_left_behind(address));
+        let adds = !addresses::difference(&rest, published).is_empty();
+        let removes_left = !rest.is_empty() && published.iter().any(|address| self.is_left_behind(address));
+        if adds || removes_left { Some(rest) } else { None }
+    }
+
+    /// Whether the address was that of a server with a changing address, which has moved since.
+    fn is_left_behind(&self, address: &Address) -> bool {
+        let has_moved =
+            |server: &Instance| server.node == address.node && server.addressing != Addressing::Fixed;
+        self.instances.iter().any(has_moved)
+            && !self.instances.iter().any(|server| server.addrs.contains(&address.addr))
     }
 }
 

@@ -126,14 +126,21 @@ impl Scene {
             .map(|(name, alive, left)| {
                 let replaced_by = self.successors.iter().find(|(_, old, _)| old == name);
                 let replaced_by = replaced_by.map(|(new, _, since)| (new, at(*since)));
-                Voter { name, alive: *alive, suspect: false, left: *left, replaced_by }
+                Voter { name, alive: *alive, suspect: false, left: *left, since: Instant::ZERO, replaced_by }
             })
             .collect();
         let expected = &[&self.expected[..], &self.targets].concat();
         let first_run_done = !self.no_record;
         self.voters.update(
             at(now),
-            &View { me, members: &members, expected, first_run_done, is_published: &|_| false },
+            &View {
+                me,
+                members: &members,
+                expected,
+                first_run_done,
+                is_pool: false,
+                is_published: &|_| false,
+            },
         )
     }
 

@@ -4,11 +4,10 @@
 //! voters*. They include each entry of the setting `join` at which no member is known. Such an entry votes under its
 //! address or host name, and counts as missing.
 
-use core::net::SocketAddr;
 use std::rc::Rc;
 
 use super::name_list::{Names, has, insert, remove, without};
-use super::{View, Voters, Votes};
+use super::{View, Voter, Voters, Votes};
 
 impl Voters {
     /// Counts the votes. `self.seen` has the nodes that were ever seen alive, and `without` is the difference of two
@@ -30,7 +29,8 @@ impl Voters {
             alive: voters.len().saturating_sub(missing.len()),
             suspects,
             voters: voters.len(),
-            never_seen: without(&awaited, &**self.seen).next().cloned(),
+            // In a pool, some servers are always off.
+            never_seen: without(&awaited, &**self.seen).next().filter(|_| !view.is_pool).cloned(),
             // Only a node that was seen counts. An unreached `join` entry is not a node's name, so its place in the
             // order means nothing.
             lowest_name_missing: lowest_missing.is_some_and(|name| has(&self.seen, name)),
@@ -51,7 +51,8 @@ impl Voters {
         let mut addresses = Vec::from_iter(unknown.filter(|name| !has(&self.seen, name)).cloned());
         let never_heard_of = addresses.len();
 
-        addresses.retain(|name| name.parse::<SocketAddr>().is_ok());
+        // An address or a host name from `join` has a port.
+        addresses.retain(|name| name.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()));
         // No missing voter was ever heard of, and exactly half of them are addresses. The other half must be their names.
         if never_heard_of == missing.len() && never_heard_of == 2 * addresses.len() {
             addresses
@@ -62,8 +63,10 @@ impl Voters {
 
     /// The voters before the first stable majority: all expected or known nodes, except those that left or were forgotten.
     fn initial_voters(&self, view: &View<'_>) -> Names {
-        let heard_of = view.members.iter().filter(|member| !member.left).map(|member| member.name.clone());
-        let mut names = Rc::new(heard_of.collect());
+        // A pool remembers many servers that are gone for good, so there a member votes only once it was seen alive.
+        let counts = |member: &&Voter<'_>| !member.left && (!view.is_pool || has(&self.seen, member.name));
+        let mut names =
+            Rc::new(view.members.iter().filter(counts).map(|member| member.name.clone()).collect());
         let expected = view.expected.iter().map(|name| &**name);
         for name in expected.chain([view.me]) {
             insert(&mut names, name, None);

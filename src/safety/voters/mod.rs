@@ -32,6 +32,10 @@ pub const STABLE: Duration = Duration::from_secs(60);
 /// healthy nodes each see only half of their voters.
 pub const STABLE_GROWING: Duration = Duration::from_secs(30);
 
+/// In a pool, the same majority may never last for [`STABLE`]. There the voters are also renewed once any majority has
+/// lasted this long. It is long enough for gossip to suspect all servers on the other side of a split.
+pub const POOL_RENEWAL: Duration = Duration::from_secs(300);
+
 /// This node's list of voters, and what it needs to keep that list current.
 #[derive(Debug, Default)]
 pub struct Voters {
@@ -50,6 +54,8 @@ pub struct Voters {
     /// Since when the same nodes have been alive, and those that are not suspected have been a majority. It is `None`
     /// without such a majority.
     stable_since: Option<Instant>,
+    /// Since when the unsuspected voters have been a majority, or when the voters of a pool were last renewed.
+    majority_since: Option<Instant>,
     /// When the voters change next, if nothing else happens.
     next_change_at: Option<Instant>,
 }
@@ -97,6 +103,11 @@ impl Voters {
             self.dropped = Names::default();
             votes = self.count(view);
         }
+        self.majority_since = self.stable_since.and(self.majority_since.or(Some(now)));
+        if view.is_pool && self.majority_since.is_some_and(|since| now.since(since) >= POOL_RENEWAL) {
+            self.renew(now, view);
+            votes = self.count(view);
+        }
 
         self.forget_unknown(view);
         self.share_equal_lists();
@@ -120,6 +131,18 @@ impl Voters {
         {
             insert(voters, name, None);
         }
+    }
+
+    /// Gives each live member a vote, and takes it from those that have been failed for [`POOL_RENEWAL`].
+    fn renew(&mut self, now: Instant, view: &View<'_>) {
+        let is_recent = |member: &Voter<'_>| !member.left && now.since(member.since) < POOL_RENEWAL;
+        let keeps_vote = |member: &Voter<'_>| {
+            is_recent(member) && self.has_vote(member.name) && has(&self.seen, member.name)
+        };
+        let voters = view.members.iter().filter(|member| member.alive || keeps_vote(member));
+        self.voters = Some(Rc::new(voters.map(|member| member.name.clone()).collect()));
+        self.dropped = Names::default();
+        self.majority_since = Some(now);
     }
 
     /// How long the same majority must be alive before it becomes the voters.
@@ -230,6 +253,7 @@ impl Voters {
     /// because what it saw meanwhile is unreliable.
     pub fn reset_stability(&mut self, now: Instant) {
         self.stable_since = self.stable_since.map(|_| now);
+        self.majority_since = None;
     }
 
     pub fn has_vote(&self, name: &str) -> bool {

@@ -16,6 +16,8 @@ pub struct View<'a> {
     /// False while a handler's very first run still waits for the expected servers. Until it is true, all expected or
     /// known nodes keep their votes, even one that has never been seen.
     pub first_run_done: bool,
+    /// Set in a pool, whose unlisted members come and go.
+    pub is_pool: bool,
     /// Whether a node has a published address. The list of voters also remembers which nodes were ever seen alive, and
     /// keeps a published node in that memory. Otherwise its address could not be removed, because a node does not
     /// remove servers that it has never seen.
@@ -30,6 +32,8 @@ pub struct Voter<'a> {
     pub alive: bool,
     pub suspect: bool,
     pub left: bool,
+    /// When the member entered its state.
+    pub since: Instant,
     /// Set if this member has failed, and a live member has the same address, as after a rename. It has that member's
     /// name, and the time since which the one has been failed and the other alive.
     pub replaced_by: Option<(&'a Rc<str>, Instant)>,

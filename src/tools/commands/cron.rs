@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 use mio::unix::pipe::Receiver;
 use rustix::process::Pid;
 
-use super::client::{self, DaemonPaths};
 use super::stuck_daemon::{
     ANSWER_MAX, PROMPT_MAX, answers, describe_silence, end_hanging, hanging, still_holds,
 };
@@ -24,6 +23,7 @@ use crate::driver::disk::lock::{self, Lock};
 use crate::driver::os::console::{complain, fail};
 use crate::driver::os::{exit, notify};
 use crate::driver::{children, program};
+use crate::tools::client::{self, DaemonPaths};
 
 /// How long `run --cron` watches a new daemon. One that has not failed by then is running or waiting for the network.
 const START_MAX: Duration = Duration::from_secs(3);

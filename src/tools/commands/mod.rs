@@ -1,6 +1,5 @@
-//! The daily commands, such as `status` and `why`, and their connection to the daemon.
+//! The daily commands, such as `status` and `why`.
 
-pub mod client;
 pub mod cron;
 pub mod plan;
 pub mod private_page;

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::client::{Failure, reply_to};
 use super::render;
 use crate::config::effective_values;
 use crate::control::{Request, SyncJob, Synced, TestResult};
@@ -22,6 +21,7 @@ use crate::driver::os::console::{has_colour, print};
 use crate::encoding::json;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::text::escape_controls;
+use crate::tools::client::{Failure, reply_to};
 
 /// The variable that tells a handler to change nothing.
 const DRY_RUN: &[u8] = b"PICORED_DRY_RUN";

@@ -9,16 +9,16 @@ use std::path::Path;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use super::client::{Failure, reply_to};
 use super::uptime;
 use crate::control::{Request, Status};
-use crate::driver::disk::files;
 use crate::driver::disk::paths::{HISTORY, beside};
 use crate::driver::os::{clock, exit};
 use crate::encoding::hash::Fnv;
 use crate::encoding::json;
 use crate::history::archive::page::PageData;
+use crate::tools::client::{Failure, reply_to};
 use crate::tools::history_files::{self, Access, IMPORT};
+use crate::tools::roster;
 use crate::tools::workers::status_page::{assets, removed};
 
 /// An unchanged page is written again after this time, to show that it is current.
@@ -58,7 +58,7 @@ pub fn write(socket: &Path, config: &Path, folder: &Path) -> Result<u8, Failure>
 
     // Hide the apps and servers that the configuration no longer has. With `--socket`, the configuration may belong to
     // another daemon. So it is used only if its history file is the one that the daemon has named.
-    if let Ok((config, _)) = files::load_parts(config)
+    if let Ok((config, _)) = roster::load(config)
         && beside(Path::new(&*config.state), HISTORY) == Path::new(&pending.file)
     {
         removed::hide(&config, &mut history);

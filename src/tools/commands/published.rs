@@ -6,11 +6,11 @@
 
 use std::path::Path;
 
-use super::client::{Failure, reply_to};
 use crate::control::{Members, Request, Why, WhyAddress, WhyJob};
 use crate::delivery::inputs::tag::{self, Hash, Tag};
 use crate::driver::os::exit;
 use crate::tags::Name;
+use crate::tools::client::{Failure, reply_to};
 
 /// Finds an address of `node` that may still be published, and returns it with its app's name. It prefers an address
 /// that is in the desired set, because waiting will not remove that one.

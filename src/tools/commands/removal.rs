@@ -8,13 +8,13 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::client::{Failure, reply_to};
 use super::published::{is_desired, still_published, still_published_text};
 use crate::check::AppState;
 use crate::control::{Instance, Request, Status, Why, WhyAddress};
 use crate::driver::os::console::print;
 use crate::membership::State;
 use crate::text::visible;
+use crate::tools::client::{Failure, reply_to};
 
 /// How long to wait for the removal. It allows for gossip, the handler's debounce and one run. A write at Hetzner can
 /// take 17 s.

@@ -12,11 +12,11 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal};
 
-use super::client::DaemonPaths;
 use crate::driver::disk::lock::{self, Lock};
 use crate::driver::os::console::{fail, print};
 use crate::driver::os::exit;
 use crate::driver::tasks::control::connect;
+use crate::tools::client::DaemonPaths;
 
 /// The timeout for one ping.
 pub const ANSWER_MAX: Duration = Duration::from_secs(10);

@@ -4,7 +4,6 @@
 use core::time::Duration;
 use std::path::Path;
 
-use super::client::{self, Failure, reply_to};
 use super::table::Table;
 use crate::control::{Request, reply_line};
 use crate::driver::disk::paths::{HISTORY, beside};
@@ -17,6 +16,7 @@ use crate::history::row::DAY;
 use crate::history::span::State;
 use crate::safety::ranking::Verdict;
 use crate::text::{duration, rfc3339};
+use crate::tools::client::{self, Failure, reply_to};
 use crate::tools::history_files;
 
 /// The note below the tables, on how the figures are counted.

@@ -5,15 +5,15 @@ use core::time::Duration;
 use std::path::Path;
 use std::time::Instant;
 
-use super::client::{Failure, reply_to};
 use super::render;
 use crate::config::Config;
 use crate::control::{Request, Why, WhyAddress, WhyApp};
-use crate::driver::disk::files;
 use crate::driver::os::console::{has_colour, print};
+use crate::tools::client::{Failure, reply_to};
 use crate::tools::lookup::compare::Comparison;
 use crate::tools::lookup::unmanaged::NoAnswer;
 use crate::tools::lookup::{self, DnsClient, Managed};
+use crate::tools::roster;
 
 /// Names are looked up one after the other. Once this time has passed, the remaining ones are skipped.
 const DNS_TIME_MAX: Duration = Duration::from_secs(3);
@@ -24,7 +24,7 @@ const LAST_NAME_TIME_MAX: Duration = Duration::from_secs(7);
 /// Prints the reply to `why`, with a line about DNS for each name of each app. Returns the exit code.
 pub fn show(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failure> {
     let why: Why = reply_to(socket, request)?.parse()?;
-    let config = files::load_parts(config).ok().map(|(config, _)| config);
+    let config = roster::load(config).ok().map(|(config, _)| config);
     let mut client = DnsClient::for_time(DNS_TIME_MAX).with_more_time(LAST_NAME_TIME_MAX);
     let began = Instant::now();
 

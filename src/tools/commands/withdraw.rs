@@ -8,7 +8,6 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::client::{Failure, reply_to};
 use super::published::is_desired;
 use super::removal::{GOSSIP_DELAY, POLL, SLOW_POLL, StillPublished, WAIT_MAX, Withdrawn, await_removal};
 use super::render;
@@ -16,6 +15,7 @@ use crate::control::{Request, Status, Switch, Why};
 use crate::driver::os::console::print;
 use crate::driver::os::exit;
 use crate::text::{duration, visible};
+use crate::tools::client::{Failure, reply_to};
 
 /// Appended to the error message if the maintenance was cancelled.
 const CANCELLED: &str = ". The maintenance was cancelled; try again later";

@@ -13,7 +13,7 @@ use crate::check::AppState;
 use crate::control::{Lapse, NOT_SERVED, Override, Request, Status, TurnKept, Why};
 use crate::driver::os::exit;
 use crate::safety::copies::CopyState;
-use crate::tools::commands::client::{Failure, reply_to};
+use crate::tools::client::{Failure, reply_to};
 
 /// The reason why the turn cannot go on yet, or `None` if it can.
 pub type Obstacle = Result<Option<String>, Failure>;

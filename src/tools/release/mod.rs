@@ -22,7 +22,7 @@ mod worker;
 use std::path::Path;
 
 use crate::control::Request;
-use crate::tools::commands::client::Failure;
+use crate::tools::client::Failure;
 use caller::CallerWatch;
 pub use options::{QUICK_DRAIN, TurnOptions, WAIT_DEFAULT, is_reboot};
 

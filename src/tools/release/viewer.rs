@@ -17,7 +17,7 @@ use super::options::TurnOptions;
 use crate::driver::children::trampoline;
 use crate::driver::os::console::{complain, without_number};
 use crate::driver::os::exit;
-use crate::tools::commands::client::{self, Failure};
+use crate::tools::client::{self, Failure};
 
 /// The pause between two looks at the log: 50 ms.
 const POLL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::facts::CONFIG;
 use crate::control::{Member, Members, Request, Status};
 use crate::membership::State;
-use crate::tools::commands::client;
+use crate::tools::client;
 
 /// The pause between two attempts of [`retry`].
 const PAUSE: Duration = Duration::from_millis(500);

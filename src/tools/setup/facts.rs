@@ -130,7 +130,7 @@ impl Facts {
     }
 
     /// The node's name: that of the running daemon, or else the file's `node`, or else the host name.
-    fn name(&self) -> String {
+    pub fn name(&self) -> String {
         let running = self.status.as_ref().map(|status| status.node.clone());
         running.or(self.settings()["node"].as_str().map(Into::into)).unwrap_or(self.host_name.clone())
     }

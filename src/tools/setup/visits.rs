@@ -8,10 +8,10 @@ use std::net::TcpStream;
 use super::facts::CONFIG;
 use super::plan::admission::Visit;
 use crate::config::{Config, Server};
-use crate::driver::disk::files;
 use crate::encoding::json::objects;
 use crate::limits::PING_TIME_MAX;
 use crate::tools::lookup::{self, DnsClient};
+use crate::tools::roster;
 use crate::tools::standby::awaits_first_copy;
 use crate::tools::visit::{Grade, HomePage, OTHERS_MAX, Website};
 
@@ -27,7 +27,8 @@ objects! {
 
 /// Visits the home pages of the `apps`, as the staged configuration describes them.
 pub fn make(apps: &Apps) -> Result<Vec<Visit>, String> {
-    let (config, _) = files::load_staged(format!("{CONFIG}.new").as_ref()).map_err(|error| error.text(""))?;
+    let (config, _) =
+        roster::load_staged(format!("{CONFIG}.new").as_ref()).map_err(|error| error.text(""))?;
     let mut client = DnsClient::default();
 
     let mut visits = Vec::new();

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::control::copy::{CopyStep, Exported};
 use crate::control::{Done, Member, Members, Request, Role};
-use crate::tools::commands::client::{Reply, reply_to};
+use crate::tools::client::{Reply, reply_to};
 
 /// A client of this server's control socket, for the requests about one app.
 #[derive(Clone, Copy)]

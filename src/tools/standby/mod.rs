@@ -52,11 +52,11 @@ use rustix::fs::Mode;
 use crate::agent::StandbyJob;
 use crate::config::Config;
 use crate::control::copy::CopyStep;
-use crate::driver::disk::files;
 use crate::driver::os::console::{print, print_or_fail};
 use crate::driver::os::exit;
 use crate::safety::ranking::backup::Copying;
 use crate::text::{typed, visible};
+use crate::tools::roster;
 use follow::{CopyCaller, follow_primary};
 use site::StandbyApp;
 pub use site::saves_folder;
@@ -117,7 +117,7 @@ pub fn promote(path: &Path, app: &str, is_forced: bool) -> u8 {
 /// Loads the configuration. It also sets the umask, so that only root can read the files of this process.
 fn load(path: &Path) -> Result<Config, String> {
     rustix::process::umask(Mode::from_raw_mode(0o077));
-    files::load_parts(path).map(|(config, _)| config).map_err(|error| error.text(""))
+    roster::load(path).map(|(config, _)| config).map_err(|error| error.text(""))
 }
 
 /// The app that the operator has named, or else all apps with read-only standbys.

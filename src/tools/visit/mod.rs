@@ -4,6 +4,7 @@
 //! `deploy --publish` puts a site's releases. A *health page* is a page that one of the app's checks requests. A
 //! *private file* is a file of a release that visitors must not get, such as `.env`.
 
+mod answers;
 mod assets;
 mod browser;
 mod cache;
@@ -14,6 +15,7 @@ mod private_files;
 mod release;
 mod site;
 
+pub use answers::{RELOAD_TIME, SiteAnswers};
 pub use browser::TIMEOUT;
 pub use cache::evidence as cache_evidence;
 pub use home_page::{Grade, HomePage, Loss};
@@ -28,10 +30,10 @@ use serde::Serialize;
 use crate::check::CheckConfig;
 use crate::config::Config;
 use crate::driver::blocking;
-use crate::driver::disk::files;
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
+use crate::tools::roster;
 
 /// The internal command for `scripts/deploy`. `FILE` is the configuration file. `FOLDER` is a published folder, and limits the
 /// command to the sites that are served from it.
@@ -62,7 +64,7 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let (Some(step), Some(file)) = (args.next(), args.next()) else { return exit::DONE };
     let folder = args.next().map(|root| PublishedFolder(root.into()));
 
-    let loaded = files::load_staged(&PathBuf::from(file)).map_err(|error| error.text(""));
+    let loaded = roster::load_staged(&PathBuf::from(file)).map_err(|error| error.text(""));
     let result = loaded.and_then(|(config, _)| match &folder {
         Some(folder) if step == "private" => folder.test_private_files(&config),
         _ => Ok(pages(&config, folder.as_ref())),

@@ -41,7 +41,11 @@ impl<'a> Website<'a> {
     pub fn elsewhere(&self, config: &Config) -> Vec<Self> {
         let others = config.servers.iter().filter(|server| *server.name != *config.agent.membership.node);
 
-        others.filter_map(|server| self.on(server)).take(OTHERS_MAX).collect()
+        others
+            .filter(|server| !server.is_absent)
+            .filter_map(|server| self.on(server))
+            .take(OTHERS_MAX)
+            .collect()
     }
 
     /// The same site on another server, or `None` if that server does not have the site.

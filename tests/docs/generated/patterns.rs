@@ -28,6 +28,7 @@ pub fn of(format: Format) -> String {
         }
         Format::PathOrUrl => format!(r"^/[^\u0000-\u001f\u007f-\u009f]*$|{}|{}", url(), of(Format::HttpsUrl)),
         Format::Ip => ip(),
+        Format::IpOrHost => format!(r"{}|^(?=.*\..){}$", ip(), host_name()),
         Format::Socket => socket(),
         Format::JoinTarget => join_target(),
         Format::Network => network(),
@@ -94,11 +95,14 @@ fn socket() -> String {
 }
 
 /// The same, or a host name.
-fn join_target() -> String {
-    let (v4, port) = (v4(), port());
+fn host_name() -> String {
     let label = "[A-Za-z0-9_-]{1,63}";
     // No top-level domain is numeric, so `10.0.0.256` is a typo rather than a name.
-    let name = format!(r"(?!(?:[^:]*\.)?[0-9]+\.?(?:$|:)){label}(?:\.{label})*\.?");
+    format!(r"(?!(?:[^:]*\.)?[0-9]+\.?(?:$|:)){label}(?:\.{label})*\.?")
+}
+
+fn join_target() -> String {
+    let (v4, port, name) = (v4(), port(), host_name());
     format!(r"^(?:{v4}(?:{port})?|{V6}|\[{V6}\](?:{port})?|{name}(?:{port})?)$")
 }
 

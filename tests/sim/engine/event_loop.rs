@@ -363,7 +363,7 @@ impl World {
                 self.nodes[index].note(now, &line);
             }
             Action::WriteKeys { .. } | Action::Reload { .. } => unreachable!("nobody here asks for it"),
-            Action::LogLevel { .. } => {}
+            Action::LogLevel { .. } | Action::Upkeep { .. } => {}
             Action::HandOver { job, input } => self.run_hand_over(index, job, &input),
             Action::Standby { job } => self.start_standby_job(index, job),
             Action::Audit { questions } => self.run_audit(index, &questions),

@@ -290,6 +290,7 @@ impl Settings {
             tags: Vec::new(),
             keys_file: None,
             status_page: None,
+            changing_address: None,
             setup: self.setup,
         }
     }

@@ -47,6 +47,7 @@ pub fn reload(world: &mut World, node: &str, change: impl FnOnce(&mut Settings))
         handlers: config.handlers,
         safety: config.safety,
         status_page: None,
+        changing_address: None,
         setup: config.setup,
         log_level: log::LevelFilter::Info,
         changed: Vec::new(),

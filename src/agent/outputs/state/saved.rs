@@ -93,6 +93,9 @@ objects! {
         /// Set while this server is new, and no other server has reached its web port yet. See `inputs/admission.rs`.
         #[serde(skip_serializing_if = "core::ops::Not::not")]
         pub is_newcomer: bool,
+        /// The address for which the host name in this server's `publish` has stood.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub changing_address: Option<Box<str>>,
     }
 }
 
@@ -100,7 +103,7 @@ packed! {
     struct Saved {
         v, node, keys, membership, delivery, safety, overrides, check_results, boot, acts_since, started_apps,
         out_since, last_failures, terms, roles, strains, packet_loss, own_addresses, release, copies, leads,
-        is_newcomer,
+        is_newcomer, changing_address,
     }
 }
 

@@ -50,6 +50,7 @@ impl Agent {
             copies: apps().filter_map(saved_site_version).collect(),
             leads: apps().filter_map(|own| Some((own.name(), own.site_version.known_lead?))).collect(),
             is_newcomer: self.identity.admission != Admission::Granted,
+            changing_address: self.identity.changing_address.map(|addr| addr.to_string()),
         };
         json::text_in(long_buffer(), &saving)
     }
@@ -115,4 +116,6 @@ struct Saving<'a> {
     leads: Vec<(&'a str, Lead)>,
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     is_newcomer: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    changing_address: Option<String>,
 }

@@ -45,6 +45,7 @@ impl TagSource<'_> {
         if identity.admission == Admission::Awaited {
             hints.push(Name::Newcomer.with("1"));
         }
+        hints.extend(identity.changing_address.map(|addr| Name::Host.with(&addr.to_string())));
         // Announce that this server has no `publish` setting although it needs one. Even without this tag, the peers
         // never add its private address to DNS. With it, they also remove that address if it is already there.
         if would_publish_private_address(identity, apps, delivery) {

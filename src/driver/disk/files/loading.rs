@@ -6,11 +6,13 @@
 //! Every read goes through [`Disk::ask`]. That lets a child process record the results, and the daemon replay them
 //! without touching the disk. The replay returns them one after the other, so it must call `ask` in the same order.
 
+use core::net::IpAddr;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::load_error::{LoadError, LoadErrorKind};
+use super::own_address::current_address;
 use super::programs::{ProgramFlaw, inspect_configured};
 use super::reading::{host_name, read_bounded, read_config, read_secret};
 use crate::agent::state::Saved;
@@ -101,17 +103,28 @@ fn read_and_parse(
     let secrets_allowed = disk.ask(|| secrets_allowed.map(|()| String::new())).map(drop);
     let host = disk.ask(|| Ok(host_name().unwrap_or_default())).unwrap_or_default();
 
-    let parse_as = |node: &str, disk: &mut Disk| {
-        Config::parse(&text, node, secrets_allowed.clone(), &mut |path| disk.ask(|| read_secret(path)))
+    let parse_as = |node: &str, location: Option<(&str, IpAddr)>, disk: &mut Disk| {
+        let secrets_allowed = secrets_allowed.clone();
+        Config::parse_at(&text, node, location, secrets_allowed, &mut |path| disk.ask(|| read_secret(path)))
             .map_err(LoadErrorKind::Problems)
     };
-    let mut config = parse_as(&host, disk)?;
+    let mut config = parse_as(&host, None, disk)?;
     // `unlisted` is set if the host name is not in `nodes`. It may still be another spelling of an entry, such as
     // `par1.example.com` for `par1`. Then parse the file again with that entry's name.
     if config.unlisted.is_some()
         && let Some(entry) = ask_optional(disk, || confirmed_entry(&config, &host))
     {
-        config = parse_as(&entry, disk)?;
+        config = parse_as(&entry, None, disk)?;
+    }
+    // If this server's `publish` has a host name, parse the file again with its address.
+    if let Some(name) = config.host.clone().filter(|_| config.unlisted.is_none()) {
+        match disk.ask(|| current_address(&config.state, &name).map(|addr| addr.to_string())) {
+            Ok(addr) => {
+                let location = addr.parse().ok().map(|addr| (&*name, addr));
+                config = parse_as(&config.agent.membership.node.clone(), location, disk)?;
+            }
+            Err(why) => config.unlisted = Some(Problem::unplaced("publish", why)),
+        }
     }
     Ok(config)
 }

@@ -3,6 +3,7 @@
 //! | File | Job |
 //! | --- | --- |
 //! | `loading`, `load_error` | Loads the configuration. [`load`] is the main function. |
+//! | `own_address` | The current address of the host name in this server's `publish`. |
 //! | `reading` | Reads one file, with a limit on its size. |
 //! | `programs` | Whether a handler or check can be run, and whether root may run it. |
 //! | `scripts` | Which other files a shell script uses. |
@@ -11,6 +12,7 @@
 mod companions;
 mod load_error;
 mod loading;
+mod own_address;
 mod programs;
 mod reading;
 mod scripts;
@@ -19,6 +21,7 @@ pub use companions::{DNS_PROGRAM, PATH, companion, needs_companion, starts_dns_p
 pub use load_error::{LoadError, LoadErrorKind};
 pub use loading::{load, load_from};
 pub(crate) use loading::{load_parts, load_parts_from, load_staged};
+pub use own_address::{AddressMemory, FormerAddress, current_address, look_up_host};
 pub use programs::{INSTALL_HANDLERS, check_program, check_program_folder};
 pub use reading::{head_of, host_name, read_bounded, read_config, read_secret, reason};
 pub use scripts::words_of;

@@ -11,8 +11,10 @@ use core::net::{IpAddr, SocketAddr};
 use super::routes::{self, OwnAddress};
 use crate::config::address::is_private;
 use crate::membership::Target;
-use own_addresses::{default_ipv6, is_self_assigned, source_address};
-pub use own_addresses::{interface_addresses, internet_address, is_own, public_successor, without_nat};
+pub use own_addresses::{
+    default_ipv6, interface_addresses, internet_address, is_own, public_successor, without_nat,
+};
+use own_addresses::{is_self_assigned, source_address};
 
 /// Returns the address to advertise, which is usually [`default_advertise`].
 ///

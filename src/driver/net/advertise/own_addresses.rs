@@ -38,7 +38,7 @@ pub fn interface_addresses() -> Vec<IpAddr> {
 }
 
 /// Returns the source address of the IPv6 default route, or a stable address of the same network.
-pub(super) fn default_ipv6() -> Option<IpAddr> {
+pub fn default_ipv6() -> Option<IpAddr> {
     let found = source_address(internet_address(/* is_ipv6 */ true))?;
     Some(prefer_stable(found, &routes::addresses()))
 }

@@ -10,12 +10,12 @@ mod streams;
 
 use std::path::Path;
 
-use super::client::{Failure, reply_to};
 use super::removal::Withdrawn;
 use super::{plan, render, screen, why, withdraw};
 use crate::control::{ForceTo, Request, Status, Switch, Synced, TestResult};
 use crate::driver::os::console::{complain, has_colour, print_then};
 use crate::driver::os::exit;
+use crate::tools::client::{Failure, reply_to};
 pub use scripts::{holds, is_primary, prometheus};
 use stopping::{RESTART_TIMEOUT, restart, wait_for_exit};
 use streams::{events, join, ping};

@@ -10,7 +10,7 @@ use crate::control::{Request, Status, Why};
 use crate::driver::os::console::{complain, print};
 use crate::driver::os::exit;
 use crate::history::archive::report::UptimeReport;
-use crate::tools::commands::client::{Failure, reply_to};
+use crate::tools::client::{Failure, reply_to};
 use crate::tools::commands::{prometheus, uptime};
 use crate::tools::history_files;
 

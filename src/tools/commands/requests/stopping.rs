@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::control::Request;
 use crate::driver::os::console::print;
 use crate::driver::os::exit;
-use crate::tools::commands::client::{Connection, END_TIMEOUT, Failure, RESTART_POLL, Reply, reply_to};
+use crate::tools::client::{Connection, END_TIMEOUT, Failure, RESTART_POLL, Reply, reply_to};
 use crate::tools::commands::render;
 
 /// How long `restart` waits for the new process to respond.

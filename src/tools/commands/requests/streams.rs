@@ -11,7 +11,7 @@ use crate::driver::os::console::{has_colour, print, write_failed};
 use crate::driver::os::exit;
 use crate::limits::{JOIN_TIME_MAX, PING_TIME_MAX, TRYING_CLIENTS_MAX};
 use crate::text::visible;
-use crate::tools::commands::client::{Connection, Failure, Reply, TIMEOUT};
+use crate::tools::client::{Connection, Failure, Reply, TIMEOUT};
 use crate::tools::commands::screen;
 
 /// The wait for each line of `join`. It allows for two joins, because another client's may run first.

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixListener;
 
 use super::*;
-use crate::tools::commands::client::tests::daemon;
+use crate::tools::client::tests::daemon;
 
 #[test]
 fn no_daemon_has_its_own_exit_codes() {

@@ -9,7 +9,7 @@ use core::time::Duration;
 use super::output::refused;
 use super::{MARGIN, Worker};
 use crate::control::WhyApp;
-use crate::tools::commands::client::Failure;
+use crate::tools::client::Failure;
 use crate::tools::commands::published;
 use crate::tools::release::client::Obstacle;
 use crate::tools::release::turn::Lease;

@@ -8,7 +8,7 @@ use super::output::{refused, say};
 use crate::control::Lapse;
 use crate::driver::os::exit;
 use crate::text::duration;
-use crate::tools::commands::client::Failure;
+use crate::tools::client::Failure;
 use crate::tools::release::turn::{Lease, TurnOutcome};
 
 /// The advice after a failed command.

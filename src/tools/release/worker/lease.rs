@@ -10,7 +10,7 @@ use super::Worker;
 use super::output::refused;
 use crate::control::{LEASE_SECS, Lapse};
 use crate::driver::os::clock;
-use crate::tools::commands::client::Failure;
+use crate::tools::client::Failure;
 use crate::tools::lookup;
 use crate::tools::release::client::Obstacle;
 use crate::tools::release::comparison::PageComparison;

@@ -34,7 +34,8 @@ use crate::config::Config;
 use crate::control::Request;
 use crate::driver::disk::files;
 use crate::driver::os::{clock, exit};
-use crate::tools::commands::client::Failure;
+use crate::tools::client::Failure;
+use crate::tools::roster;
 use dns_wait::DnsWait;
 use output::WaitMessages;
 
@@ -54,7 +55,7 @@ pub fn run(
     let _ = rustix::process::setsid();
     let mut config = files::load(file).map_err(|error| Failure::new(exit::CONFIGURATION, error.text("")))?;
     // `load` drops the entries of `nodes` to save the daemon's memory, but the worker needs them.
-    config.servers = files::load_parts(file).map(|(whole, _)| whole.servers).unwrap_or_default();
+    config.servers = roster::load(file).map(|(whole, _)| whole.servers).unwrap_or_default();
 
     let daemon = TurnClient { socket, app: options.app.clone(), run: std::process::id().into() };
     // Tell the daemon by which number it will know this worker, and whether the command is a release from deploy.

@@ -6,7 +6,7 @@ use super::Worker;
 use crate::driver::os::console::print;
 use crate::driver::os::{clock, exit};
 use crate::text::{duration, visible};
-use crate::tools::commands::client::Failure;
+use crate::tools::client::Failure;
 use crate::tools::release::turn::{Drain, Progress, TurnState};
 
 /// The time after which every wait prints its reason.

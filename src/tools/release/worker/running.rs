@@ -11,7 +11,7 @@ use super::output::say;
 use crate::driver::os::clock;
 use crate::driver::os::console::print;
 use crate::text::duration;
-use crate::tools::commands::client::Failure;
+use crate::tools::client::Failure;
 use crate::tools::release::caller::{switched_folder, tests_private_files, undo_command};
 use crate::tools::release::command::RunningCommand;
 use crate::tools::release::log::LOG_PATH;

@@ -17,8 +17,8 @@ use super::facts::{CONFIG, last_release};
 use super::plan::work::Work;
 use crate::config::Config;
 use crate::control::Request;
-use crate::driver::disk::files;
 use crate::text::visible;
+use crate::tools::roster;
 use crate::tools::standby::{authorize_peers, set_up_copies};
 pub use alerts::test_alerts;
 pub use last_runs::finish_names;
@@ -56,5 +56,5 @@ pub fn copy_data(say: &dyn Fn(&str)) -> Result<Vec<String>, String> {
 }
 
 fn installed_config() -> Result<Config, String> {
-    files::load_parts(CONFIG.as_ref()).map(|(config, _)| config).map_err(|error| error.text(""))
+    roster::load(CONFIG.as_ref()).map(|(config, _)| config).map_err(|error| error.text(""))
 }

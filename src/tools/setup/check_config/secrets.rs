@@ -43,7 +43,8 @@ pub fn list(path: &Path) -> Result<String, String> {
 
     let mut lines = String::new();
     for server in &config.servers {
-        let addr = server.addrs.first().map_or("-".into(), ToString::to_string);
+        let addr = server.host.as_deref().map(String::from).or(server.addrs.first().map(ToString::to_string));
+        let addr = addr.unwrap_or("-".into());
         lines += &format!("server {} {addr}\n", server.name);
     }
     Ok(lines + &secrets)

@@ -10,7 +10,7 @@ use crate::control::{Request, Status};
 use crate::driver::blocking;
 use crate::driver::net::advertise;
 use crate::safety::verify::PROBE_TIMEOUT;
-use crate::tools::commands::client;
+use crate::tools::client;
 
 const ADVICE: &str =
     "If the address has changed, correct it in \"nodes\" and deploy, or install on each server";

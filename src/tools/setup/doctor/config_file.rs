@@ -6,7 +6,8 @@ use super::circumstances::Circumstances;
 use super::host;
 use super::report::{DoctorReport, Test};
 use crate::config::Config;
-use crate::driver::disk::files::{self, LoadErrorKind};
+use crate::driver::disk::files::LoadErrorKind;
+use crate::tools::roster;
 use crate::tools::setup::check_config;
 
 /// Loads the configuration at `path`, and reports its problems and warnings. Returns `None` if the other tests cannot
@@ -19,7 +20,7 @@ pub fn load(
     circumstances: &Circumstances,
 ) -> Option<Config> {
     report.begin(Test::File, "");
-    let loaded = if is_staged { files::load_staged(path) } else { files::load_parts(path) };
+    let loaded = if is_staged { roster::load_staged(path) } else { roster::load(path) };
     let (mut config, problems) = match loaded {
         Ok(loaded) => loaded,
         Err(error) => {

@@ -13,7 +13,7 @@ use super::report::{DoctorReport, Test};
 use crate::config::Config;
 use crate::control::{CopyStepName, Request, Why};
 use crate::safety::ranking::Rank;
-use crate::tools::commands::client::reply_to;
+use crate::tools::client::reply_to;
 use crate::tools::standby::{CopyFinding, copy_findings};
 
 /// Reports whether each app's data can be copied. `is_staged` is set for a file that is not installed yet.

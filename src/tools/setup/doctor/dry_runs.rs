@@ -17,7 +17,8 @@ use crate::driver::blocking;
 use crate::driver::children::ChildCommand;
 use crate::safety;
 use crate::safety::addresses::Address;
-use crate::tools::commands::{client, plan};
+use crate::tools::client;
+use crate::tools::commands::plan;
 use crate::tools::lookup::DnsClient;
 
 #[derive(Clone, Copy)]

@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::control::{Member, Members, Request};
 use crate::membership::State;
 use crate::tags::{Name, to_text};
-use crate::tools::commands::client;
+use crate::tools::client;
 use crate::tools::lookup::limits::slow_failovers;
 
 /// Reports where the daemons have found that DNS differs from what they published. It does not ask DNS itself, because

@@ -11,7 +11,7 @@ use rustix::process::geteuid;
 use super::report::{DoctorReport, Test};
 use crate::config::Config;
 use crate::driver::disk::files;
-use crate::tools::commands::client;
+use crate::tools::client;
 use crate::tools::host::{program, users};
 
 /// Reports the *supervisor*, the cron line or service that starts picored, and switches this process to the daemon's

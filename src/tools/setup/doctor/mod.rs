@@ -26,7 +26,7 @@ mod witnesses;
 use std::ffi::OsString;
 use std::path::Path;
 
-use crate::driver::disk::files;
+use crate::tools::roster;
 use crate::tools::web::WebCheckup;
 use circumstances::Circumstances;
 use dry_runs::DryRunOptions;
@@ -99,7 +99,7 @@ pub fn doctor(path: &Path, options: &DoctorOptions, json: bool) -> u8 {
 pub fn try_handler(mut args: impl Iterator<Item = OsString>) -> u8 {
     let [path, name] = [args.next(), args.next()].map(Option::unwrap_or_default);
     let mut report = DoctorReport::new(true);
-    match files::load_staged(path.as_ref()) {
+    match roster::load_staged(path.as_ref()) {
         Ok((mut config, _)) => {
             config.agent.handlers.retain(|handler| name == *handler.name);
             let absent_nodes = &Circumstances::from_environment().absent_nodes;

@@ -2,19 +2,30 @@
 
 use core::net::IpAddr;
 
-use crate::config::address;
+use crate::config::{address, host_name};
+use crate::driver::disk::files::look_up_host;
 use crate::text::typed;
 
 /// One server, with the addresses that it publishes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Node {
     pub name: String,
+    /// The server's addresses. If it has a host name, the first is the address that this name has now.
     pub addrs: Vec<IpAddr>,
+    pub host: Option<String>,
     /// The login for `scripts/deploy`, such as `admin@203.0.113.10`, if a user was named.
     pub ssh: Option<String>,
 }
 
-/// Parses entries such as `fra1=203.0.113.10` and `fra1=admin@203.0.113.10+203.0.113.11`. A name may come again with an
+impl Node {
+    /// The entries of the server's `publish`.
+    pub fn publish(&self) -> Vec<String> {
+        let fixed = self.addrs.iter().skip(usize::from(self.host.is_some()));
+        self.host.iter().cloned().chain(fixed.map(IpAddr::to_string)).collect()
+    }
+}
+
+/// Parses entries such as `fra1=203.0.113.10`, `par1=home.example.net` and `fra1=admin@203.0.113.10+203.0.113.11`. A name may come again with an
 /// address of the other family.
 pub fn parse(entries: &[String]) -> Result<Vec<Node>, String> {
     read(entries).map_err(|why| format!("--nodes {why}"))
@@ -39,14 +50,20 @@ fn add(nodes: &mut Vec<Node>, entry: &str) -> Result<(), String> {
     address::node_name(name)?;
     let index = nodes.iter().position(|node| node.name == name).unwrap_or(nodes.len());
     if index == nodes.len() {
-        nodes.push(Node { name: name.into(), addrs: Vec::new(), ssh: None });
+        nodes.push(Node { name: name.into(), addrs: Vec::new(), host: None, ssh: None });
     }
     // A name may come twice only with addresses of different families, IPv4 and IPv6. Within one entry, any addresses
     // may be joined with `+`. So new addresses are compared only with those from earlier entries, which are counted
     // here.
     let earlier = nodes[index].addrs.len();
-    for addr in addrs.split('+') {
-        let addr = address::public_ip(addr)?;
+    for text in addrs.split('+') {
+        let addr = match host_name(text) {
+            Some(_) if !nodes[index].addrs.is_empty() => {
+                return Err("a host name must be the first address".into());
+            }
+            Some(host) => look_up_host(nodes[index].host.insert(host.into()))?,
+            None => address::public_ip(text)?,
+        };
         if nodes.iter().any(|node| node.addrs.contains(&addr)) {
             return Err("this address is listed twice".into());
         }
@@ -59,7 +76,8 @@ fn add(nodes: &mut Vec<Node>, entry: &str) -> Result<(), String> {
         }
         node.addrs.push(addr);
         if !user.is_empty() {
-            node.ssh.get_or_insert(format!("{user}@{addr}"));
+            let login = format!("{user}@{}", node.publish()[node.addrs.len() - 1]);
+            node.ssh.get_or_insert(login);
         }
     }
     Ok(())

@@ -16,12 +16,12 @@ pub fn node_entries(nodes: &[Node]) -> String {
 
 /// One server's line in `nodes`. It gets `advertise` only if its gossip address is not its first address.
 fn node_entry(node: &Node, nodes: &[Node]) -> String {
-    let Node { name, addrs, ssh } = node;
+    let Node { name, ssh, .. } = node;
     let advertise = families::advertise(node, nodes)
         .map(|addr| format!(", \"advertise\": \"{addr}\""))
         .unwrap_or_default();
     let ssh = ssh.as_ref().map(|login| format!(", \"ssh\": {}", quote(login))).unwrap_or_default();
-    let addrs: Vec<String> = addrs.iter().map(|addr| format!("\"{addr}\"")).collect();
+    let addrs: Vec<String> = node.publish().iter().map(|addr| quote(addr)).collect();
     format!("\"{name}\": {{ \"publish\": [{}]{advertise}{ssh} }}", addrs.join(", "))
 }
 

@@ -182,12 +182,15 @@ fn add_hashes(path: &str, value: &Value, version: &mut FileVersion) {
     }
 }
 
-/// The settings without the two that `install` itself adds on each server: the server's name in `node`, and the list of
-/// removed servers in `safety.retired`.
+/// The settings without those that `install` itself adds on each server: the server's name in `node`, a pool member's
+/// addresses in `publish`, and the list of removed servers in `safety.retired`.
 fn without_own_settings(settings: &Value) -> Value {
     let mut shared = settings.clone();
     if let Some(top) = shared.as_object_mut() {
         top.remove("node");
+        if settings["pool"] == true {
+            top.remove("publish");
+        }
         if let Some(safety) = top.entry("safety").or_insert(serde_json::Map::new().into()).as_object_mut() {
             safety.remove("retired");
         }

@@ -22,7 +22,7 @@ pub fn find(
     // The candidates are the entries with an address of this machine. Behind NAT there are none, and then all entries
     // are candidates.
     let by_address = entries_with_own_address(config);
-    let candidates = if by_address.is_empty() { Vec::from_iter(&config.servers) } else { by_address.clone() };
+    let candidates = if by_address.is_empty() { Vec::from_iter(listed(config)) } else { by_address.clone() };
     let names = alike::few(&Vec::from_iter(candidates.iter().map(|entry| entry.name.to_string())));
     let named = |name: &str| candidates.iter().find(|entry| *entry.name == *name);
     let require = |name: &str| match named(name) {
@@ -42,13 +42,8 @@ pub fn find(
         return require(&entry.name);
     }
 
-    // The addresses have not decided it, as happens behind NAT. So try the host name, and then the file's `node`. An
-    // entry is ruled out if a picored answers at its gossip address, because that is taken to be another machine.
-    let by_host_name =
-        candidates.iter().find(|entry| Target::are_alike(&entry.name, &server.facts.host_name));
-    let mut hinted = by_host_name.into_iter().chain(in_file.and_then(named));
-    if let Some(entry) = hinted.find(|entry| !has_other_address(entry) && !entry.gossip.is_some_and(answers))
-    {
+    // The addresses have not decided it, as happens behind NAT.
+    if let Some(entry) = entry_by_hint(config, server, in_file).and_then(|entry| named(&entry.name)) {
         return require(&entry.name);
     }
 
@@ -63,11 +58,35 @@ pub fn find(
     require(&terminal::ask(&format!("Which of {names} is this"), "")?)
 }
 
+/// The entry with this machine's host name, or else with the name `in_file`. An entry is ruled out if a picored answers at
+/// its gossip address, because that is taken to be another machine.
+pub fn entry_by_hint<'a>(
+    config: &'a Config,
+    server: &LocalServer,
+    in_file: Option<&str>,
+) -> Option<&'a config::Server> {
+    let by_host_name = listed(config).find(|entry| Target::are_alike(&entry.name, &server.facts.host_name));
+    let by_file = listed(config).find(|entry| Some(&*entry.name) == in_file);
+    by_host_name
+        .into_iter()
+        .chain(by_file)
+        .find(|entry| !has_other_address(entry) && !entry.gossip.is_some_and(answers))
+}
+
+pub fn is_listed(config: &Config, name: &str) -> bool {
+    listed(config).any(|entry| *entry.name == *name)
+}
+
+/// The entries of `nodes`, without the other members of a pool.
+fn listed(config: &Config) -> impl Iterator<Item = &config::Server> {
+    config.servers.iter().filter(|entry| entry.is_listed)
+}
+
 /// The entries of `nodes` that have an address of this machine.
-fn entries_with_own_address(config: &Config) -> Vec<&config::Server> {
+pub fn entries_with_own_address(config: &Config) -> Vec<&config::Server> {
     let own = advertise::interface_addresses();
     let is_own = |addr| own.contains(addr) || advertise::is_own(*addr);
-    config.servers.iter().filter(|entry| entry.addrs.iter().any(is_own)).collect()
+    listed(config).filter(|entry| entry.addrs.iter().any(is_own)).collect()
 }
 
 /// Whether this machine has a public address, but not the entry's. It is then not behind NAT, so the entry cannot be

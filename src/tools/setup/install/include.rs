@@ -8,22 +8,11 @@ use std::fs;
 
 use super::shell::Shell;
 use super::terminal::{self, say};
-use super::web::{RELOAD_TIME, WebFiles};
-use crate::check::attempt::HttpTarget;
+use super::web::WebFiles;
 use crate::config::Config;
-use crate::tools::host::page::Page;
 use crate::tools::setup::facts::CONFIG;
-use crate::tools::visit::{Grade, HomePage, TIMEOUT, Website};
+use crate::tools::visit::SiteAnswers;
 use crate::tools::web::{HandOverPlan, LineRemoval, SiteEdit, WebServers};
-
-/// What visitors get from this server before the edit, for the comparison after it.
-struct Answers<'a> {
-    /// Each site with its home page.
-    pages: Vec<(Website<'a>, HomePage)>,
-    /// A plain HTTP request to port 80 for each name, with its status, which is usually a redirect. `None` if no answer
-    /// came.
-    plain: Vec<(HttpTarget, Option<u16>)>,
-}
 
 /// Shows the edits that would add the line, and returns them if the operator agrees.
 pub fn offer(plan: &HandOverPlan) -> Vec<SiteEdit> {
@@ -51,7 +40,7 @@ pub fn add(
     edits: &[SiteEdit],
 ) -> Result<WebFiles, String> {
     let name = &edits[0].web_server;
-    let before = Answers::of(Some(config), Some(plan));
+    let before = SiteAnswers::of(Some(config), Some(plan));
     let result = write_with_line(shell, config, edits).and_then(|files| before.compare().map(|()| files));
 
     match result {
@@ -71,7 +60,7 @@ pub fn take_out(
     plan: Option<&HandOverPlan>,
     line: &LineRemoval,
 ) -> Result<(), String> {
-    let before = Answers::of(config, plan);
+    let before = SiteAnswers::of(config, plan);
 
     match write_without_line(shell, line).and_then(|()| before.compare()) {
         Ok(()) => shell.call(&["keep_edits"]).map(drop),
@@ -115,52 +104,4 @@ fn write(shell: &mut Shell, edits: &[SiteEdit]) -> Result<(), String> {
         shell.call(&["edit_site", &path.to_string_lossy(), web_server])?;
     }
     Ok(())
-}
-
-impl<'a> Answers<'a> {
-    /// Visits the sites now.
-    fn of(config: Option<&'a Config>, plan: Option<&HandOverPlan>) -> Self {
-        let mut pages = Vec::new();
-        if let Some(config) = config {
-            for site in config.agent.apps.iter().filter_map(|app| Website::of(config, app)) {
-                let page = HomePage::visit(&site);
-                pages.push((site, page));
-            }
-        }
-
-        let mut plain = Vec::new();
-        for site in plan.iter().flat_map(|plan| &plan.sites) {
-            for name in &site.names {
-                // `is_published` lets the request go to localhost if this server is behind NAT.
-                let request =
-                    HttpTarget { is_published: true, ..HttpTarget::new((site.addr, 80).into(), name, "/") };
-                let status = status_of(&request);
-                plain.push((request, status));
-            }
-        }
-        Self { pages, plain }
-    }
-
-    /// Fetches the pages again once the reload has taken effect. Fails if one now answers differently.
-    fn compare(&self) -> Result<(), String> {
-        std::thread::sleep(RELOAD_TIME);
-        // A page that gave an error before cannot get worse. Any other must have lost nothing, and still look like the same
-        // site.
-        for (site, before) in self.pages.iter().filter(|(_, page)| page.grade != Grade::Error) {
-            let after = HomePage::visit(site);
-            if let Some(loss) =
-                after.loss_since(before, &site.app.name).or(after.mismatch(before, &site.app.name))
-            {
-                return Err(loss.text);
-            }
-        }
-        match self.plain.iter().find(|(request, before)| before.is_some() && status_of(request) != *before) {
-            Some((request, _)) => Err(format!("http://{} has answered with another status", request.host)),
-            None => Ok(()),
-        }
-    }
-}
-
-fn status_of(request: &HttpTarget) -> Option<u16> {
-    Page::fetch(request, TIMEOUT).ok().map(|page| page.status)
 }

@@ -12,6 +12,7 @@ mod next_servers;
 mod only_server;
 mod outcome;
 mod peers;
+mod pool_member;
 mod preflight;
 mod proposals;
 mod questions;

@@ -14,10 +14,10 @@ use std::ffi::OsString;
 
 use super::only_server::why_stay;
 use crate::config::{Config, Server};
-use crate::driver::disk::files;
 use crate::driver::net::advertise;
 use crate::text::alike;
 use crate::tools::lookup::{self, DnsClient};
+use crate::tools::roster;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::web::{HandOverPlan, WebServers};
 
@@ -63,7 +63,7 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> Result<String, String> {
 
 impl Remains {
     pub fn read() -> Self {
-        let config = files::load_parts(CONFIG.as_ref()).ok().map(|(config, _)| config);
+        let config = roster::load(CONFIG.as_ref()).ok().map(|(config, _)| config);
         Self { config, plan: HandOverPlan::installed() }
     }
 

@@ -1,15 +1,18 @@
 //! Reads what `install` is to install: the operator's configuration file, and the files of secrets beside it.
 
+use core::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
 use super::identity;
+use super::pool_member::PoolMember;
 use super::server::LocalServer;
 use crate::config::{Config, ReadSecret};
 use crate::driver::disk::files::{self, LoadError, LoadErrorKind};
 use crate::encoding::json;
 use crate::tools::host::file::Files;
+use crate::tools::roster;
 use crate::tools::setup::check_config;
 use crate::tools::setup::facts::{CONFIG, Facts, settings_in};
 use crate::tools::setup::survey::read_text;
@@ -31,7 +34,7 @@ impl Wanted {
     /// Reads the configuration at `path` with its secrets. `chosen` is this server's name, if the operator has given
     /// one.
     pub fn read(path: &Path, server: &LocalServer, chosen: Option<&str>) -> Result<Self, String> {
-        let text = read_text(path)?;
+        let mut text = read_text(path)?;
         // The file is parsed twice, because the secrets depend on this server's name. The first parse uses made-up
         // secrets, and only serves to find that name among the listed servers.
         let host_name = &server.facts.host_name;
@@ -40,6 +43,9 @@ impl Wanted {
 
         let node = if listed.servers.is_empty() {
             chosen.unwrap_or(&listed.agent.membership.node).to_owned()
+        } else if let Some(member) = PoolMember::find(&listed, server, chosen)? {
+            text = member.add_to(&text);
+            member.name
         } else {
             identity::find(&listed, server, chosen, written["node"].as_str())?
         };
@@ -79,16 +85,26 @@ impl Wanted {
     }
 }
 
-/// Whether the file has the server `name`. A file without `nodes` admits any server.
+/// Whether the file has the server `name`. A file without `nodes` admits any server, and so does a pool.
 pub fn lists(config: &Config, name: &str) -> bool {
-    config.servers.is_empty() || config.servers.iter().any(|entry| *entry.name == *name)
+    config.servers.is_empty()
+        || config.agent.safety.is_pool
+        || config.servers.iter().any(|entry| *entry.name == *name)
 }
 
 /// Parses the configuration `text` for the server `node`. `path` is only used in the error message.
 pub fn parse(path: &Path, text: &str, node: &str, read_secret: ReadSecret<'_>) -> Result<Config, String> {
     // `Ok(())` allows keys in the text, whatever the file's permissions are. `""` adds nothing to the error message.
-    Config::parse(text, node, Ok(()), read_secret)
-        .map_err(|problems| LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) }.text(""))
+    let mut parse_at = |location: Option<(&str, IpAddr)>| {
+        Config::parse_at(text, node, location, Ok(()), read_secret).map_err(|problems| {
+            LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) }.text("")
+        })
+    };
+    let config = parse_at(None)?;
+    let Some(host) = &config.host else { return Ok(roster::completed(config)) };
+
+    let addr = files::current_address(&config.state, host)?;
+    parse_at(Some((host, addr))).map(roster::completed)
 }
 
 /// Reads the operator's copy of `secret` from beside the configuration `file`. As for deploy, `NODE/dns.env` is

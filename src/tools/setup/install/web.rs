@@ -1,7 +1,5 @@
 //! Keeps the files that this server's web server includes current, and tests them.
 
-use core::time::Duration;
-
 use super::shell::{Shell, command_line};
 use super::terminal::{self, say};
 use crate::config::Config;
@@ -9,10 +7,8 @@ use crate::encoding::json;
 use crate::tools::host::file::Files;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::hand_over::{self, HandOverTest};
+use crate::tools::visit::RELOAD_TIME;
 use crate::tools::web::{AppliedUpdate, HandOverPlan, OperatorAdvice, Renewals, WebSurvey, WebUpdate};
-
-/// The time to wait after reloading a web server. Some finish the reload only after the command has returned.
-pub const RELOAD_TIME: Duration = Duration::from_secs(1);
 
 /// The web server's files as `install` wants them.
 pub struct WebFiles {

@@ -49,7 +49,7 @@ fn leaves(instance: &Instance, former: &[Former]) -> bool {
 
 /// Whether `config` gives the server `node` an address for the app.
 fn serves(config: &Config, node: &str, app: &str) -> bool {
-    config.servers.iter().any(|server| *server.name == *node && !server.addresses(app).is_empty())
+    config.servers.iter().any(|server| *server.name == *node && server.serves(app))
 }
 
 /// Whether the server will serve the app with the `new` file, and does not do so yet.

@@ -30,7 +30,7 @@ pub struct Former {
     pub is_replaced: bool,
 }
 
-/// Finds the servers that the new file retires. A file without `nodes` retires none. Fails if the file belongs to another
+/// Finds the servers that the new file retires. A file without `nodes` retires none, nor does a pool. Fails if the file belongs to another
 /// cluster.
 pub fn former(request: &PlanRequest) -> Result<Vec<Former>, String> {
     let file = file_of(request);
@@ -39,6 +39,10 @@ pub fn former(request: &PlanRequest) -> Result<Vec<Former>, String> {
         return Ok(Vec::new());
     }
     other_cluster::refuse(request, nodes)?;
+    // A server that is no longer listed stays a member of a pool.
+    if file["pool"] == true {
+        return Ok(Vec::new());
+    }
 
     let mut former = Vec::new();
     for (name, server) in known_servers(request, &file) {

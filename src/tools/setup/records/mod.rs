@@ -5,16 +5,16 @@ mod advice;
 use std::path::Path;
 
 use crate::config::Config;
-use crate::driver::disk::files;
 use crate::encoding::json;
 use crate::tools::lookup::{self, DnsClient, Managed};
+use crate::tools::roster;
 pub use advice::{Record, TTL_GOOD};
 
 pub const RECORDS: &str = "__records";
 
 /// Looks up the names of the configuration at `path`, and returns a line of JSON for each.
 pub fn list(path: &Path) -> Result<String, String> {
-    let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
+    let (config, _) = roster::load_staged(path).map_err(|error| error.text(""))?;
     Ok(look_up(&config).iter().map(|record| json::text(record) + "\n").collect())
 }
 

@@ -16,9 +16,9 @@ use super::daemon;
 use super::facts::CONFIG;
 use crate::control::{App, Request};
 use crate::delivery::Phase;
-use crate::driver::disk::files;
 use crate::encoding::json::objects;
 use crate::safety::ranking::site::SiteState;
+use crate::tools::roster;
 use status_faults::{address_faults, handler_faults, membership_faults};
 
 const NO_ANSWER: &str = "picored does not answer";
@@ -75,7 +75,7 @@ pub fn handlers(expected: &Expected) -> Outlook {
 
 /// Tests whether the name servers answer what this server has published.
 pub fn dns(expected: &Expected) -> Outlook {
-    let (Some(status), Ok((config, _))) = (daemon::status(), files::load_parts(CONFIG.as_ref())) else {
+    let (Some(status), Ok((config, _))) = (daemon::status(), roster::load(CONFIG.as_ref())) else {
         return Outlook { faults: vec![NO_ANSWER.into()], ..Outlook::default() };
     };
     name_servers::compare(&config, &status, &expected.retired)

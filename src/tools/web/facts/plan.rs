@@ -39,6 +39,10 @@ pub struct HandOverPlan {
     /// upgrade never sets it, so that an existing installation does not suddenly begin to warn.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub has_other_proxy: bool,
+    /// Set if the daemon keeps picored's files current. An upgrade sets it only for a configuration that does not fix all
+    /// servers' addresses, so that an existing installation does not suddenly begin to reload its web server.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_self_updating: bool,
     /// The peers of all sites. The web servers' files number them from 1.
     pub peers: Vec<Peer>,
     /// The sites that this server shares with at least one peer.

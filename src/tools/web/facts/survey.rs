@@ -22,7 +22,7 @@ pub struct WebSurvey {
     pub plan: HandOverPlan,
     /// The text with which this server's web server answers a test request. It identifies the server.
     pub answer: String,
-    /// All addresses of all servers in picored's configuration.
+    /// All addresses of all servers, except those that a stranger may have by now.
     pub servers: Vec<IpAddr>,
     /// The public addresses that this server's connections come from.
     pub sources: Vec<IpAddr>,

@@ -24,7 +24,7 @@ use super::servers::command::follow_marks;
 use super::{marks, renewals};
 use crate::agent::HandOverJob;
 use crate::control::children::marks::MarksMessage;
-use crate::control::children::proof::{FailingServer, SiteProof};
+use crate::control::children::proof::{FailingServer, SiteProof, WANTS_UPDATES};
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
 use crate::encoding::json;
@@ -92,6 +92,9 @@ fn prove(plan: &HandOverPlan, config: &Path) -> io::Result<String> {
         for name in &renewals::failing_servers(config) {
             FailingServer { name }.write(&mut output);
         }
+    }
+    if plan.is_self_updating {
+        output.push_str(WANTS_UPDATES);
     }
     Ok(output)
 }

@@ -10,10 +10,10 @@ use std::collections::BTreeSet;
 use crate::check::redirect;
 use crate::config::{Config, Server};
 use crate::safety::{AppPolicy, Waiver};
-use crate::tools::lookup;
 use crate::tools::web::facts::plan::{Copied, HandOverPlan, Peer, SharedSite};
 use crate::tools::web::marks::{MARKS, MARKS_IN_MEMORY};
 use crate::tools::web::names::names_of_app;
+use crate::tools::{lookup, roster};
 
 /// The most peers that one site can have. nginx allows a request only ten internal redirects, and trying a peer takes
 /// one.
@@ -29,6 +29,7 @@ pub fn plan(config: &Config, own: &Server) -> HandOverPlan {
         forbidden: Vec::new(),
         is_waived: config.agent.safety.without.contains(&Waiver::HandOver),
         has_other_proxy: false,
+        is_self_updating: !roster::is_fixed(config),
         peers: Vec::new(),
         sites: Vec::new(),
         container: None,
@@ -95,7 +96,10 @@ fn is_covered(config: &Config, app: &str, name: &str) -> bool {
 fn peers_for(config: &Config, own: &Server, app: &str) -> Vec<Peer> {
     let ring = config.servers.iter().cycle().skip_while(|server| server.name != own.name);
     let others = ring.skip(1).take(config.servers.len() - 1);
-    let mut peers = Vec::from_iter(others.filter_map(|other| as_peer(own, other, app)));
+    // An absent server gets no visitors, so it only fills a place that is left. The site thus keeps its files meanwhile.
+    let mut others = Vec::from_iter(others);
+    others.sort_by_key(|other| other.is_absent);
+    let mut peers = Vec::from_iter(others.iter().filter_map(|other| as_peer(own, other, app)));
 
     if let Some(backup) = policy_of(config, app).and_then(|policy| policy.backup.as_ref()) {
         peers.sort_by_key(|peer| {

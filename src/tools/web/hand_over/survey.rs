@@ -11,11 +11,11 @@ use std::path::Path;
 
 use super::sites;
 use crate::config::{Config, Server};
-use crate::driver::disk::files;
 use crate::driver::disk::paths::CONFIG_DEFAULT;
 use crate::driver::net::advertise;
 use crate::encoding::json;
 use crate::safety::Waiver;
+use crate::tools::roster;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::Challenges;
 use crate::tools::web::facts::flaw::Flaw;
@@ -29,7 +29,7 @@ use crate::view::is_private;
 /// The survey as a line of JSON, for the configuration file at `path`. It is empty if this server has never shared a
 /// site.
 pub fn text(path: &Path) -> Result<String, String> {
-    let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
+    let (config, _) = roster::load_staged(path).map_err(|error| error.text(""))?;
     // Nobody can be asked here, so the closure makes no choice.
     Ok(WebSurvey::of(&config, &|_| None).map(|survey| json::text(&survey) + "\n").unwrap_or_default())
 }
@@ -48,7 +48,7 @@ impl WebSurvey {
 fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<WebSurvey> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
     let mut plan = sites::plan(config, own);
-    if plan.sites.is_empty() && !Path::new(FOLDER).exists() {
+    if plan.sites.is_empty() && !Path::new(FOLDER).exists() && !plan.is_self_updating {
         return None;
     }
 
@@ -60,7 +60,7 @@ fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<WebS
     let local = local_address(own, &plan);
     let mut survey = WebSurvey {
         answer: answer_of(&own.name),
-        servers: config.servers.iter().flat_map(all_addresses).collect(),
+        servers: config.servers.iter().filter(|server| !server.is_absent).flat_map(all_addresses).collect(),
         sources: plan.peers.iter().filter_map(|peer| source_towards(peer.addr)).collect(),
         local,
         challenges: match &plan.container {
@@ -119,6 +119,9 @@ fn describe_web_server(plan: &mut HandOverPlan, web_servers: &WebServers) {
     // an existing installation begin to warn.
     plan.has_other_proxy = web_servers.has_other_proxy()
         && (is_first_install || stored.as_ref().is_some_and(|stored| stored.has_other_proxy));
+
+    plan.is_self_updating |=
+        is_first_install || stored.as_ref().is_some_and(|stored| stored.is_self_updating);
 
     // If the web server was in a container and nothing listens now (`is_silent`), the container is down. Its
     // configuration cannot be read then, so the stored facts still apply.

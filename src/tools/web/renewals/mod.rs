@@ -11,9 +11,10 @@ mod survey;
 
 use std::path::Path;
 
-use crate::driver::disk::files;
+use crate::config::Config;
 use crate::encoding::json;
 use crate::tools::host::program;
+use crate::tools::roster;
 use crate::tools::web::facts::learned::{Renewal, Renewals};
 use crate::tools::web::report::warning;
 use crate::tools::web::servers::WebServers;
@@ -45,7 +46,7 @@ pub fn failing_servers(path: &Path) -> Vec<String> {
     if renewals.is_empty() {
         return Vec::new();
     }
-    let Ok((config, _)) = files::load_parts(path) else { return Vec::new() };
+    let Ok((config, _)) = roster::load(path) else { return Vec::new() };
     let Some(survey) = survey(&config, &renewals) else { return Vec::new() };
 
     // `survey.names` has the host names that this server shares with others. Only their renewals depend on other
@@ -59,7 +60,7 @@ pub fn failing_servers(path: &Path) -> Vec<String> {
 /// The output of `picored __renewals FILE`: this server's renewals and the result of the relay's test, as JSON. It is
 /// `null` if this server shares no host name with another.
 pub fn list(path: &Path) -> Result<String, String> {
-    let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
+    let (config, _) = roster::load_staged(path).map_err(|error| error.text(""))?;
     Ok(json::text(&survey(&config, &find())) + "\n")
 }
 
@@ -69,9 +70,14 @@ impl Renewals {
         Ok(json::read(&list(path)?).unwrap_or_default())
     }
 
+    /// Surveys this server without testing the relay.
+    pub fn untested(config: &Config) -> Self {
+        json::read(&json::text(&survey::survey_without_test(config, &find()))).unwrap_or_default()
+    }
+
     /// Tests the relay, and returns the result for the operator. It is `None` if this server shares no name.
     pub fn test_relay(path: &Path) -> Option<String> {
-        let (config, _) = files::load_staged(path).ok()?;
+        let (config, _) = roster::load_staged(path).ok()?;
         let faults = survey(&config, &find())?.faults;
         let faults = Vec::from_iter(faults.iter().map(|fault| format!("{}: {}", fault.server, fault.text)));
 

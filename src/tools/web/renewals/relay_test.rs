@@ -70,7 +70,7 @@ pub fn faults(
     if let Some(fault) = first_fault(own, own, shared, deadline) {
         return vec![fault];
     }
-    let others = config.servers.iter().filter(|server| server.name != own.name);
+    let others = config.servers.iter().filter(|server| server.name != own.name && !server.is_absent);
     others.filter_map(|server| first_fault(own, server, shared, deadline)).collect()
 }
 

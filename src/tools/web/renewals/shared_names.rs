@@ -25,7 +25,7 @@ pub fn shared_names<'a>(config: &Config, own: &'a Server, renewals: &[Renewal]) 
         // An app with only one server shares no name, and is skipped. But if this server still has a relay from the
         // time when there were more, its names count. The relay is then rendered again, and so stops asking the servers
         // that were removed.
-        let serving = config.servers.iter().filter(|server| !server.addresses(app).is_empty());
+        let serving = config.servers.iter().filter(|server| server.serves(app));
         if serving.count() < 2 && !Path::new(FOLDER).exists() {
             continue;
         }

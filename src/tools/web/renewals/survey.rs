@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::relay_test::{self, RenewalFault};
 use super::shared_names::{SharedName, relay_address, shared_names};
-use crate::config::Config;
+use crate::config::{Config, Server};
 use crate::safety::Waiver;
 use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::answer_of;
@@ -39,10 +39,22 @@ pub struct RenewalSurvey<'a> {
 
 /// Collects what this server's relay is made from, and tests the relay. Returns `None` if this server shares no name.
 pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<RenewalSurvey<'a>> {
+    survey_with(config, renewals, relay_test::faults)
+}
+
+/// Like [`survey`], but it sends no requests, and so finds no faults by them.
+pub fn survey_without_test<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<RenewalSurvey<'a>> {
+    survey_with(config, renewals, |_, _, _, _| Vec::new())
+}
+
+type RelayTest = fn(&Config, &Server, &[SharedName<'_>], &[Renewal]) -> Vec<RenewalFault>;
+
+fn survey_with<'a>(config: &Config, renewals: &'a [Renewal], test: RelayTest) -> Option<RenewalSurvey<'a>> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
     let mut shared = shared_names(config, own, renewals);
     let names = shared.iter().map(|shared| shared.name.clone()).collect();
-    let others = config.servers.iter().filter(|server| server.name != own.name);
+    // A stranger who is asked for a token could answer it, and so get a certificate for the site.
+    let others = config.servers.iter().filter(|server| server.name != own.name && !server.is_absent);
     let peers: Vec<_> = others.filter_map(|server| relay_address(own, server, &shared)).collect();
     if shared.is_empty() {
         return None;
@@ -58,7 +70,7 @@ pub fn survey<'a>(config: &Config, renewals: &'a [Renewal]) -> Option<RenewalSur
             format!("the relay reaches only the first {} servers of a site; use DNS-01", PEERS_MAX + 1);
         vec![RenewalFault::certain(own, text)]
     } else {
-        relay_test::faults(config, own, &shared, renewals)
+        test(config, own, &shared, renewals)
     };
     let includes = WebServers::find(None).lines().into_iter().map(include_advice).collect();
     Some(RenewalSurvey { is_needed, renewals, names, peers, token: answer_of(&own.name), faults, includes })

@@ -14,6 +14,7 @@ mod apache;
 mod caddy;
 pub mod command;
 mod directives;
+mod last_edit;
 mod nginx;
 mod reading;
 #[cfg(test)]
@@ -154,6 +155,24 @@ impl WebServers {
         let users = self.each().filter(|server| folders.iter().any(|folder| server.includes(folder)));
         let running = users.map(WebServer::instance).filter(|instance| instance.process.is_some());
         running.map(|instance| instance.name.clone()).collect()
+    }
+
+    /// The names of the web servers that are running, and use any file of picored's.
+    pub fn users_of_picored(&self) -> Vec<String> {
+        self.users(&[FOLDER, relay::FOLDER])
+    }
+
+    /// The reason why one of the web servers with these names must not be reloaded without its operator.
+    pub fn reload_obstacle(&self, names: &[String]) -> Option<String> {
+        names.iter().find_map(|name| {
+            let server = self.named(name)?;
+            match server.gap() {
+                Some(_) => {
+                    Some(format!("picored cannot read all of {name}'s configuration; run `picored install`"))
+                }
+                None => server.reload_obstacle(),
+            }
+        })
     }
 
     /// For each web server that can have picored's line, the general advice on how to add it.

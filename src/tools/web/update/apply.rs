@@ -3,16 +3,37 @@
 //! Each `PATH.new` replaces `PATH`, and the old file is kept as `PATH.old` until the reloads have succeeded. So if a web server
 //! refuses the new files, the old ones can come back.
 
+use std::io::Write;
 use std::path::Path;
 use std::{fs, io};
 
 use super::{AppliedUpdate, WebUpdate};
 use crate::driver::disk::files::reason;
+use crate::tools::host::file::Files;
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::render::relay;
 use crate::tools::web::servers::command;
 
 impl WebUpdate {
+    /// Stages those of its paths that `files` has, and puts them into effect. After an error, the old files are in effect.
+    pub fn write(&self, files: &Files) -> Result<(), String> {
+        let mut update = self.clone();
+        update.paths.retain(|path| files.contains_key(path));
+
+        let staged = update.paths.iter().try_for_each(|path| {
+            stage(path, &files[path]).map_err(|error| format!("cannot write {path}: {}", reason(&error)))
+        });
+        let result = staged.and_then(|()| {
+            // A note says that the operator must finish the reload.
+            let AppliedUpdate { notes, failure } = update.apply();
+            failure.or(notes.into_iter().next()).map_or(Ok(()), Err)
+        });
+        for path in &update.paths {
+            let _ = fs::remove_file(format!("{path}.new"));
+        }
+        result
+    }
+
     /// Puts the staged files into effect. If a web server refuses them, the old ones come back.
     pub fn apply(&self) -> AppliedUpdate {
         let mut notes = Vec::new();
@@ -69,6 +90,14 @@ fn replace_and_reload(update: &WebUpdate, notes: &mut Vec<String>) -> Result<(),
         }
     }
     Ok(())
+}
+
+/// Writes `PATH.new`. It is synced, because the web server would not start with half a file after a power cut.
+fn stage(path: &str, text: &str) -> io::Result<()> {
+    Path::new(path).parent().map(fs::create_dir_all).transpose()?;
+    let mut file = fs::File::create(format!("{path}.new"))?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()
 }
 
 /// Puts `PATH.new` in place, and keeps the old file as `PATH.old`. That backup is a hard link if possible, which needs

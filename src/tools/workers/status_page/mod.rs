@@ -10,12 +10,12 @@ use std::path::Path;
 use rustix::fs::Mode;
 use serde::Serialize;
 
-use crate::driver::disk::files;
 use crate::driver::os::clock;
 use crate::history::Page;
 use crate::history::archive::History;
 use crate::history::archive::page::{PageData, conceal};
 use crate::tools::history_files::{error_text, write_page_data};
+use crate::tools::roster;
 
 /// The start of a `status.json` that the daemon has written, by which that file is recognized as picored's. The script
 /// `etc/status/write-status` looks for it too.
@@ -52,7 +52,7 @@ pub fn publish(page: &Page, mut history: History, now: u32, config: &Path) -> Re
         .map_err(|error| error_text(folder, &error))?;
 
     // Hide the apps and servers that the operator has removed from the configuration.
-    if let Ok((config, _)) = files::load_parts(config) {
+    if let Ok((config, _)) = roster::load(config) {
         removed::hide(&config, &mut history);
     }
     // Replaces the names that the operator has not chosen to publish.

@@ -108,7 +108,7 @@ fn nodes_of(file: &Value) -> Vec<Node> {
     for (name, node) in members(&file["nodes"]) {
         let addrs = node["publish"].as_array().into_iter().flatten();
         let addrs = addrs.filter_map(|addr| addr.as_str()?.parse().ok()).collect();
-        nodes.push(Node { name: name.into(), addrs, ssh: None });
+        nodes.push(Node { name: name.into(), addrs, host: None, ssh: None });
     }
     nodes
 }

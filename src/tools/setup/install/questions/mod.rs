@@ -60,7 +60,7 @@ pub fn run(server: &mut LocalServer) -> Result<String, String> {
     say("Press Enter to accept the answer in brackets. Nothing is installed until the last question.");
     // Each test needs a complete configuration, so the server and the DNS provider start as placeholders.
     let addrs = vec![proposals::own_address().unwrap_or(Ipv4Addr::LOCALHOST.into())];
-    let nodes = vec![nodes::Node { name: "server1".into(), addrs, ssh: None }];
+    let nodes = vec![nodes::Node { name: "server1".into(), addrs, host: None, ssh: None }];
     let options = init::InitOptions { nodes, dns: Some("cloudflare".into()), ..init::InitOptions::default() };
     let mut interview = Interview { server, options, dns_secrets: String::new(), zone: SiteDns::default() };
 

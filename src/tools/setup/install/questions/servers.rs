@@ -21,6 +21,7 @@ impl Interview<'_> {
         say(
             "\nGive each server's public address. Write par1=198.51.100.7 to name it, and add +2001:db8::7 for IPv6.",
         );
+        say("If a server's address changes, give its host name instead, as in par1=home.example.net.");
         let own = ask("This server", &self.zone.own_server(&self.server.facts.host_name))?;
         let addrs = match parse_servers(&own).as_deref() {
             Ok([only]) => only.addrs.clone(),

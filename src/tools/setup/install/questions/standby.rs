@@ -42,7 +42,10 @@ impl Interview<'_> {
         let port = login::ssh_port().filter(|port| !is_none && *port != login::SSH_PORT);
         let user = std::env::var("SUDO_USER").unwrap_or("root".into());
         for node in &mut self.options.nodes {
-            node.ssh = port.map(|port| format!("ssh://{user}@{}", SocketAddr::new(node.addrs[0], port)));
+            node.ssh = port.map(|port| match &node.host {
+                Some(host) => format!("ssh://{user}@{host}:{port}"),
+                None => format!("ssh://{user}@{}", SocketAddr::new(node.addrs[0], port)),
+            });
         }
         Ok(Answer::from_test(self.config().and_then(|config| test_data(&config))))
     }

@@ -89,6 +89,9 @@ pub trait WebServer {
     /// Tests the new files, and puts them into effect. After an error, the web server keeps running with the old ones.
     fn reload(&self) -> Result<Reloaded, String>;
 
+    /// The reason not to reload it without its operator, such as an edit that he has not loaded yet.
+    fn reload_obstacle(&self) -> Option<String>;
+
     // The remaining methods have a default, because only some kinds of web server have anything to say.
 
     /// The host names in the configuration, in their order, as they are written.

@@ -12,6 +12,7 @@ use super::adapter::{
     Adapter, Changes, LineAdvice, Reloaded, ServedName, WebInstance, WebServer, is_header_name, outside_of,
     run,
 };
+use super::last_edit::{LastEdit, changed_at};
 use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
@@ -21,6 +22,9 @@ use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
 use crate::tools::web::render::relay::RelayInput;
 use config::ApacheConfig;
+
+/// Where Debian and Red Hat keep the file with Apache's process ID.
+const PID_FILES: [&str; 2] = ["/run/apache2/apache2.pid", "/run/httpd/httpd.pid"];
 
 /// The adapter, which finds and reads Apache and renders picored's files for it.
 pub struct Apache;
@@ -33,6 +37,7 @@ struct ApacheServer {
     gap: Option<Flaw>,
     /// The files that mention picored.
     traces: Traces,
+    last_edit: LastEdit,
 }
 
 impl Adapter for Apache {
@@ -47,7 +52,13 @@ impl Adapter for Apache {
     fn read(&self, instance: WebInstance) -> Box<dyn WebServer> {
         let mut reading = ConfigReading::new(&instance.place);
         let config = ApacheConfig::read(&instance, &mut reading);
-        Box::new(ApacheServer { instance, config, gap: reading.gap, traces: reading.traces })
+        Box::new(ApacheServer {
+            instance,
+            config,
+            gap: reading.gap,
+            traces: reading.traces,
+            last_edit: reading.last_edit,
+        })
     }
 
     fn render(&self, input: &HandOverInput<'_>) -> Rendered {
@@ -118,6 +129,16 @@ impl WebServer for ApacheServer {
 
     /// Reloads Apache on the host. In a container, that is left to the operator: a graceful restart with a wrong file ends
     /// Apache, and only its own program could test the file first.
+    fn reload_obstacle(&self) -> Option<String> {
+        let WebInstance { name, place, process, .. } = &self.instance;
+        if place.is_container() {
+            return Some(format!("picored cannot reload {name} in a container; run `picored install`"));
+        }
+        // Apache writes the file with its process ID again at each graceful restart.
+        let written_at = PID_FILES.iter().filter_map(|file| changed_at(place, file.as_ref())).max();
+        self.last_edit.obstacle(name, written_at.max(process.clone()?.master().started_at()))
+    }
+
     fn reload(&self) -> Result<Reloaded, String> {
         if self.instance.place.is_container() {
             return Ok(Reloaded::ByOperator);

@@ -19,6 +19,7 @@ use super::adapter::{
     version_in,
 };
 use super::directives::{Directive, Syntax, blocks_with_line};
+use super::last_edit::{LastEdit, changed_at};
 use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
 use crate::tools::host::place::process::{Process, option};
@@ -34,6 +35,8 @@ use render::CaddySettings;
 
 /// The usual path of the Caddyfile.
 const FILE: &str = "/etc/caddy/Caddyfile";
+/// Caddy saves each configuration that it loads below one of these folders: in the packages, as root, and in its image.
+const CONFIG_HOMES: [&str; 3] = ["/var/lib/caddy/.config", "/root/.config", "/config"];
 
 /// The adapter, which finds and reads Caddy and renders picored's files for it.
 pub struct Caddy;
@@ -49,6 +52,7 @@ struct CaddyServer {
     gap: Option<Flaw>,
     /// The files that mention picored.
     traces: Traces,
+    last_edit: LastEdit,
 }
 
 impl Adapter for Caddy {
@@ -70,7 +74,14 @@ impl Adapter for Caddy {
 
         let mut reading = ConfigReading::new(&instance.place);
         let tree = Directive::read(&mut reading, &file, Syntax::Caddy);
-        Box::new(CaddyServer { instance, file, tree, gap: reading.gap, traces: reading.traces })
+        Box::new(CaddyServer {
+            instance,
+            file,
+            tree,
+            gap: reading.gap,
+            traces: reading.traces,
+            last_edit: reading.last_edit,
+        })
     }
 
     fn render(&self, input: &HandOverInput<'_>) -> Rendered {
@@ -148,6 +159,13 @@ impl WebServer for CaddyServer {
 
     fn changes(&self, survey: &WebSurvey) -> Changes {
         advice::changes(&self.tree, &survey.plan)
+    }
+
+    fn reload_obstacle(&self) -> Option<String> {
+        let WebInstance { name, place, process, .. } = &self.instance;
+        let saved_at = CONFIG_HOMES.iter().map(|home| format!("{home}/caddy/autosave.json"));
+        let saved_at = saved_at.filter_map(|file| changed_at(place, file.as_ref())).max();
+        self.last_edit.obstacle(name, saved_at.max(process.as_ref()?.started_at()))
     }
 
     fn reload(&self) -> Result<Reloaded, String> {

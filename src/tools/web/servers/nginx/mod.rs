@@ -24,6 +24,7 @@ use super::adapter::{
     WebServer, run, version_in,
 };
 use super::directives::{Directive, Syntax, blocks_named, blocks_with_line};
+use super::last_edit::LastEdit;
 use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
 use crate::tools::host::place::process::option;
@@ -65,6 +66,7 @@ struct NginxServer {
     gap: Option<Flaw>,
     /// The files that mention picored.
     traces: Traces,
+    last_edit: LastEdit,
 }
 
 impl Adapter for Nginx {
@@ -81,7 +83,14 @@ impl Adapter for Nginx {
         let mut reading = ConfigReading::new(&instance.place);
         let tree = Directive::read(&mut reading, &file, Syntax::Nginx);
         let http = tree.block.into_iter().find(|block| block.word(0) == "http").unwrap_or_default();
-        Box::new(NginxServer { instance, file, http, gap: reading.gap, traces: reading.traces })
+        Box::new(NginxServer {
+            instance,
+            file,
+            http,
+            gap: reading.gap,
+            traces: reading.traces,
+            last_edit: reading.last_edit,
+        })
     }
 
     fn render(&self, input: &HandOverInput<'_>) -> Rendered {
@@ -212,6 +221,10 @@ impl WebServer for NginxServer {
             }
         }
         Changes { diff: Vec::new(), notes }
+    }
+
+    fn reload_obstacle(&self) -> Option<String> {
+        self.last_edit.obstacle(&self.instance.name, reload::loaded_at(&self.instance))
     }
 
     fn reload(&self) -> Result<Reloaded, String> {

@@ -4,7 +4,7 @@
 use core::time::Duration;
 use std::fs;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use rustix::process::Signal;
 
@@ -61,6 +61,12 @@ fn reload_by_signal(master: &Process) -> Result<(), String> {
         std::thread::sleep(PAUSE);
     }
     Err("it has refused its configuration; its log says why, as in `docker compose logs`".into())
+}
+
+/// When nginx last loaded its configuration. It starts new workers then. It also replaces a worker that has crashed, so the
+/// oldest one counts.
+pub fn loaded_at(instance: &WebInstance) -> Option<SystemTime> {
+    workers(&instance.process.clone()?.master()).iter().filter_map(Process::started_at).min()
 }
 
 /// The master's children that take requests. A worker that is shutting down has another title.

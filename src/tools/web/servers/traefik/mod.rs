@@ -147,6 +147,11 @@ impl WebServer for TraefikServer {
     }
 
     /// Writes picored's file again, and waits until Traefik has loaded it.
+    /// Traefik watches its files, so the operator's edits are in effect already.
+    fn reload_obstacle(&self) -> Option<String> {
+        None
+    }
+
     fn reload(&self) -> Result<Reloaded, String> {
         HandOverPlan::read_in(FOLDER)?.iter().try_for_each(|plan| file::replace_and_test(plan, FOLDER))?;
         Ok(Reloaded::Done)

@@ -1,0 +1,165 @@
+//! Loads the configuration for the tools, with the servers and addresses that only the running daemon knows.
+//!
+//! The file lacks two things: the address of a server that it gives by host name, and the unlisted members of a pool. Both
+//! come from the daemon's member list, so a tool sees one list of servers.
+
+use core::net::{IpAddr, SocketAddr};
+use std::path::Path;
+
+use super::client::reply_to;
+use crate::config::{Config, Problem, Server};
+use crate::control::{Member, Members, Request};
+use crate::driver::disk::files::{self, LoadError, look_up_host};
+use crate::membership::State;
+use crate::tags::Name;
+use crate::view::parse_addresses;
+
+/// The configuration and the problems with its programs, as [`files::load_parts`] returns them.
+type Parts = (Config, [Vec<Problem>; 2]);
+
+/// Like [`files::load_parts`], with a complete list of servers.
+pub fn load(path: &Path) -> Result<Parts, LoadError> {
+    files::load_parts(path).map(|(config, programs)| (completed(config), programs))
+}
+
+/// Like [`files::load_staged`], with a complete list of servers.
+pub fn load_staged(path: &Path) -> Result<Parts, LoadError> {
+    files::load_staged(path).map(|(config, programs)| (completed(config), programs))
+}
+
+/// Completes the list of servers as far as possible. It needs no running daemon.
+pub fn completed(mut config: Config) -> Config {
+    if !is_fixed(&config) {
+        let members = members(&config).unwrap_or_default();
+        complete(&mut config, &members, &|host| look_up_host(host).ok());
+    }
+    config
+}
+
+/// Whether the file has all servers and all their addresses.
+pub fn is_fixed(config: &Config) -> bool {
+    !config.agent.safety.is_pool && config.servers.iter().all(|server| server.host.is_none())
+}
+
+/// The daemon's member list, or `None` if it does not answer.
+pub fn members(config: &Config) -> Option<Vec<Member>> {
+    let reply = reply_to(Path::new(&*config.control), &Request::Members).ok()?;
+    Some(reply.parse::<Members>().ok()?.members)
+}
+
+/// Adds what `members` show. `look_up` gives the address of a server that is no member.
+pub fn complete(config: &mut Config, members: &[Member], look_up: &dyn Fn(&str) -> Option<IpAddr>) {
+    let membership = &config.agent.membership;
+    // A member without a version is a Serf agent.
+    let members =
+        Vec::from_iter(members.iter().filter(|one| one.version.is_some() && one.state != State::Left));
+
+    for server in config.servers.iter_mut().filter(|server| *server.name != *membership.node) {
+        let Some(host) = server.host.clone() else { continue };
+        let member = members.iter().find(|member| member.name == *server.name);
+        server.is_absent = !member.is_some_and(|member| is_present(member));
+        if let Some(addr) = member.and_then(|member| changing_address(member)).or_else(|| look_up(&host)) {
+            server.set_changing_address(addr, membership.advertise.port());
+        }
+    }
+
+    if config.agent.safety.is_pool {
+        for member in members {
+            let is_retired = config.agent.safety.retired.iter().any(|name| **name == member.name);
+            if !is_retired && config.servers.iter().all(|server| *server.name != member.name) {
+                config.servers.push(as_server(member));
+            }
+        }
+    }
+}
+
+/// Whether the member is known to have its addresses now.
+fn is_present(member: &Member) -> bool {
+    let is_running = member.state == State::Alive || member.state == State::Suspect;
+    is_running && tag(member, Name::Newcomer).is_none()
+}
+
+/// The address for which the member's host name stands. A member that still has an older file publishes a fixed one.
+fn changing_address(member: &Member) -> Option<IpAddr> {
+    tag(member, Name::Host).and_then(|addr| addr.parse().ok()).or_else(|| published(member).first().copied())
+}
+
+/// Describes an unlisted member of a pool.
+fn as_server(member: &Member) -> Server {
+    let addrs = published(member);
+    let mut apps = Vec::new();
+    for app in &member.apps {
+        let own = tag(member, Name::PublishApp(&app.name)).map(parse_addresses);
+        apps.push((app.name.as_str().into(), own.unwrap_or_else(|| addrs.clone())));
+    }
+    Server {
+        name: member.name.as_str().into(),
+        gossip: member.address.parse().ok(),
+        apps,
+        addrs,
+        host: None,
+        is_listed: false,
+        is_absent: !is_present(member),
+    }
+}
+
+/// The addresses that the member publishes by default.
+fn published(member: &Member) -> Vec<IpAddr> {
+    let gossip = member.address.parse().map(|addr: SocketAddr| addr.ip().to_canonical());
+    tag(member, Name::Publish).map_or_else(|| Vec::from_iter(gossip), parse_addresses)
+}
+
+fn tag<'a>(member: &'a Member, name: Name<'_>) -> Option<&'a str> {
+    member.tags.get(&name.to_string()).map(String::as_str)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::encoding::json;
+
+    const FILE: &str = r#"{ "insecure": true, "pool": true, "safety": { "retired": ["old"] },
+        "nodes": { "fra1": { "publish": ["203.0.113.10"] }, "par1": { "publish": ["home.example.net"] } },
+        "apps": { "web": { "checks": [{ "tcp": "127.0.0.1:80" }] } } }"#;
+
+    fn member(name: &str, addr: &str, state: &str, tags: &str) -> Member {
+        let text = format!(
+            r#"{{ "name": "{name}", "address": "{addr}:7946", "state": "{state}", "version": "0.10.0",
+                  "apps": [{{ "name": "web" }}], "tags": {{ {tags} }} }}"#
+        );
+        json::read(&text).unwrap()
+    }
+
+    /// Each server other than fra1, with its address. A `?` marks an absent one.
+    fn servers(members: &[Member]) -> Vec<String> {
+        let mut config = Config::parse(FILE, "fra1", Ok(()), &mut |_| Err("no file".into())).unwrap();
+        complete(&mut config, members, &|_| "192.0.2.99".parse().ok());
+        let shown = |one: &Server| {
+            format!("{} {}{}", one.name, one.addresses("web")[0], ["", "?"][one.is_absent as usize])
+        };
+        config.servers[1..].iter().map(shown).collect()
+    }
+
+    #[test]
+    fn only_a_running_and_admitted_member_proves_an_address() {
+        assert_eq!(servers(&[]), ["par1 192.0.2.99?"]);
+        for (state, tags, shown) in [
+            ("alive", r#""t.host": "198.51.100.7""#, "par1 198.51.100.7"),
+            ("failed", r#""t.host": "198.51.100.7""#, "par1 198.51.100.7?"),
+            ("alive", r#""t.host": "198.51.100.7", "t.new": "1""#, "par1 198.51.100.7?"),
+        ] {
+            assert_eq!(servers(&[member("par1", "10.0.0.2", state, tags)]), [shown]);
+        }
+    }
+
+    #[test]
+    fn a_pool_has_the_members_that_have_not_left_and_are_not_retired() {
+        let members = [
+            member("a", "192.0.2.1", "alive", ""),
+            member("b", "10.0.0.2", "failed", r#""p": "192.0.2.2""#),
+            member("c", "192.0.2.3", "left", ""),
+            member("old", "192.0.2.4", "alive", ""),
+        ];
+        assert_eq!(servers(&members)[1..], ["a 192.0.2.1", "b 192.0.2.2?"]);
+    }
+}

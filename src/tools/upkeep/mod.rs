@@ -1,0 +1,38 @@
+//! `picored __upkeep STEP CONFIG`: the daemon's children that follow a changing cluster.
+//!
+//! - `locate` finds this server's new address.
+//! - `web-files` brings picored's files for the web server up to date.
+
+mod locate;
+mod web_files;
+
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::agent::UpkeepJob;
+use crate::control::children::upkeep::AddressQuestion;
+use crate::driver::os::console::{print, print_then};
+use crate::driver::os::exit;
+
+/// Runs the command with the arguments `STEP CONFIG`. Returns the exit code.
+pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
+    let step = args.next().unwrap_or_default();
+    let config = PathBuf::from(args.next().unwrap_or_default());
+    match perform(&step.to_string_lossy(), &config) {
+        Ok(output) => print(&output),
+        // The daemon shows this text in `status`.
+        Err(why) => print_then(&why, exit::SYSTEM),
+    }
+}
+
+fn perform(step: &str, config: &Path) -> Result<String, String> {
+    match UpkeepJob::parse(step).ok_or("there is no such step")? {
+        UpkeepJob::Locate => {
+            let input = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
+            let question = AddressQuestion::read(&input).ok_or("the input has no address")?;
+            Ok(locate::run(config, question)?.map(|addr| addr.to_string()).unwrap_or_default())
+        }
+        UpkeepJob::WebFiles => web_files::run(config).map(|state| state.text().into()),
+    }
+}
