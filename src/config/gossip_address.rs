@@ -16,7 +16,7 @@ use super::report::Report;
 use super::schema::top::{self, Top};
 use super::section::Section;
 use super::setting::Text;
-use super::{NodeContext, address, nodes, publish};
+use super::{NodeContext, address, publish};
 use crate::membership::{Config, Target};
 
 /// The error for gossip that anybody could join.
@@ -50,7 +50,7 @@ pub fn read_for_node(
     }
     if advertise.is_none() && (context.changing_address.is_some() || context.is_pool_member()) {
         let published = publish::of_server(&mut Report::default(), root.field(&top::PUBLISH));
-        advertise = nodes::first_reachable(&published, &bind);
+        advertise = first_reachable(&published, &bind);
     }
     if let Some(addr) = &advertise {
         report.show(&top::ADVERTISE, address::show_addr(addr));
@@ -66,6 +66,14 @@ pub fn read_for_node(
         if is_ipv4_only { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     config.advertise = advertise.unwrap_or(SocketAddr::new(unspecified, port));
     GossipAddresses { bind, advertise }
+}
+
+/// The first address in `publish` at which the node can be reached for gossip, with the port of `bind`. An IPv6 address
+/// only counts if the node listens on IPv6.
+pub fn first_reachable(publish: &[IpAddr], bind: &[SocketAddr]) -> Option<SocketAddr> {
+    let listens_on_ipv6 = bind.iter().any(SocketAddr::is_ipv6);
+    let ip = publish.iter().find(|ip| ip.is_ipv4() || listens_on_ipv6)?;
+    Some(SocketAddr::new(*ip, bind.first()?.port()))
 }
 
 /// Reports an error if the node would listen beyond loopback with neither keys nor `insecure`.

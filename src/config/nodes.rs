@@ -10,7 +10,7 @@
 use core::net::{IpAddr, SocketAddr};
 
 use super::field::{AnyField, Field};
-use super::gossip_address::{self, GossipAddresses};
+use super::gossip_address::{self, GossipAddresses, first_reachable};
 use super::report::{Report, quoted};
 use super::schema::node::{self, NodeEntry};
 use super::schema::top::{self, Top};
@@ -67,7 +67,7 @@ impl<'v> Nodes<'v> {
         }
         if root.get(&top::POOL, report) && nodes.is_empty() {
             root.field(&top::POOL)
-                .reject(report, "needs \"nodes\", with a few steady servers that the others can join");
+                .warn(report, "needs \"nodes\", with a few steady servers that the others can join");
         }
         let nodes = Self(nodes);
         // A file with `node` is for that one server only.
@@ -157,14 +157,6 @@ impl<'v> Nodes<'v> {
             }
         }
     }
-}
-
-/// The first address in `publish` at which the node can be reached for gossip, with the port of `bind`. An IPv6 address
-/// only counts if the node listens on IPv6.
-pub fn first_reachable(publish: &[IpAddr], bind: &[SocketAddr]) -> Option<SocketAddr> {
-    let listens_on_ipv6 = bind.iter().any(SocketAddr::is_ipv6);
-    let ip = publish.iter().find(|ip| ip.is_ipv4() || listens_on_ipv6)?;
-    Some(SocketAddr::new(*ip, bind.first()?.port()))
 }
 
 impl<'v> ListedNode<'v> {

@@ -46,7 +46,7 @@ pub fn read(
 
     // An unlisted member of a pool has its addresses at the top level. For any other machine that `nodes` does not list,
     // the file is read for its first entry instead. So `check-config` works on a workstation too.
-    let is_pool = root.get(&top::POOL, &mut Report::default());
+    let is_pool = root.get(&top::POOL, &mut Report::default()) && nodes.iter().next().is_some();
     let is_pool_member = is_pool && root.is_set(&top::PUBLISH) && nodes.find(name).is_none();
     let entry = if is_pool_member { None } else { nodes.find(name).or(nodes.iter().next()) };
     let mut secrets = SecretsCache::default();
