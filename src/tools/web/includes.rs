@@ -165,6 +165,25 @@ mod tests {
     }
 
     #[test]
+    fn no_pattern_outgrows_a_web_server_and_each_address_is_in_all_its_tests() {
+        let mut request = request();
+        let ipv4 = (0..1_000).map(|n| format!("127.100.{}.{}", 100 + n / 100, 100 + n % 100));
+        let ipv6 = (0..1_000).map(|n| format!("2001:db8:aaaa:bbbb:cccc:dddd:eeee:{:x}", 0x1000 + n));
+        let addrs = Vec::from_iter(ipv4.chain(ipv6));
+        request.sites.as_mut().unwrap().servers = addrs.iter().map(|addr| addr.parse().unwrap()).collect();
+        let files = with_learned(&request.renewals, request.sites.as_ref(), None);
+
+        let longest_parameter = files[NGINX].split('"').skip(1).step_by(2).map(str::len).max().unwrap();
+        assert!(longest_parameter < 4_090, "{longest_parameter}");
+        for (file, tests) in [(NGINX, 3), ("/etc/picored-web/apache.conf", 2)] {
+            for addr in addrs.iter().step_by(37).map(|addr| addr.replace('.', r"\.")) {
+                let patterns = files[file].split(['|', '(', ')']).map(|part| part.trim_start_matches("?:"));
+                assert_eq!(patterns.filter(|part| *part == addr).count(), tests, "{addr} in {file}");
+            }
+        }
+    }
+
+    #[test]
     fn a_peer_gets_the_sites_own_answer_only_while_its_webroot_is_unknown() {
         let mut request = request();
         for is_unread in [false, true] {

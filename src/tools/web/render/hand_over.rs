@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::relay::{RelayInput, TIMEOUT_SECS, in_url};
-use super::template::{merged, only_if};
+use super::template::{merged, only_if, rows};
 use crate::tools::web::facts::learned::Learned;
 use crate::tools::web::facts::plan::SharedSite;
 use crate::tools::web::facts::survey::{CHOICE_FILE, WebSurvey};
@@ -32,6 +32,9 @@ pub const KEPT_MAX: usize = 32;
 pub const IDLE_SECS: usize = 10;
 /// The value of the `Retry-After` header with which a read-only standby refuses a write.
 const RETRY_AFTER_SECS: usize = 30;
+/// The longest regular expression for the servers' addresses, in bytes. nginx reads at most 4,096 bytes of a parameter,
+/// and the templates add up to 500. Apache's limit is higher: PCRE compiles a pattern into at most 64 KiB.
+const PATTERN_BYTES_MAX: usize = 3_500;
 
 /// Rendered files: each one's name in picored's folder, and its content.
 pub type Rendered = Vec<(&'static str, String)>;
@@ -73,6 +76,7 @@ impl HandOverInput<'_> {
     /// some lines.
     pub fn values(&self, own_values: Value) -> Value {
         let Self { own, folder, .. } = *self;
+        let patterns = self.server_patterns();
         let common = json!({
             "folder": folder,
             "marks": own.plan.marks,
@@ -88,7 +92,9 @@ impl HandOverInput<'_> {
             "ca_file": self.ca_file(),
             "senders": self.senders().join(" "),
             "servers": self.servers().join(" "),
-            "servers_pattern": one_of(&self.servers()),
+            // The first pattern is enough for about 200 addresses. The templates repeat their tests for the others.
+            "servers_pattern": patterns[0],
+            "more_servers": rows("more_pattern", &patterns[1..]),
             "peers": self.peers(),
             "attempts": attempts(&self.peers()),
             "test_visitor": TEST_VISITOR,
@@ -129,6 +135,18 @@ impl HandOverInput<'_> {
     /// The senders and the loopback addresses.
     pub fn servers(&self) -> Vec<String> {
         [vec!["127.0.0.1".into(), "::1".into()], self.senders()].concat()
+    }
+
+    /// Regular expressions that together match the addresses of [`Self::servers`]. There is at least one.
+    pub fn server_patterns(&self) -> Vec<String> {
+        let mut patterns: Vec<String> = Vec::new();
+        for addr in self.servers().iter().map(|addr| escaped(addr)) {
+            match patterns.last_mut() {
+                Some(last) if last.len() + addr.len() < PATTERN_BYTES_MAX => *last += &format!("|{addr}"),
+                _ => patterns.push(addr),
+            }
+        }
+        patterns
     }
 
     /// The peers' addresses, as they are written in a URL.

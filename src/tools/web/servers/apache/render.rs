@@ -21,7 +21,7 @@ pub const ADDRESS_HEADER_KEY: &str = "apache_header";
 /// The plan's key for the response headers that the operator's configuration sets. After a hand-over, both servers would
 /// set them.
 pub const HEADERS_KEY: &str = "apache_response_headers";
-const TEMPLATES: Templates = templates! { "apache-relay.conf" "apache.conf" };
+const TEMPLATES: Templates = templates! { "apache-relay.conf" "apache-servers.conf" "apache.conf" };
 
 /// Renders the file for an operator who wants only the relay.
 pub fn relay_alone(relay: &RelayInput) -> Rendered {

@@ -37,6 +37,9 @@ const VISITOR_FACTS: &str =
 /// - the request comes by HTTPS to the site's port, without a client certificate;
 /// - it does not come from one of our servers, unless it has X-Forwarded-For, as a request through a tunnel does;
 /// - its User-Agent does not begin with `picored`, as that of a health check does.
+///
+/// `SERVERS` has only the first of the servers' patterns. For a request from the other servers, the template drops the
+/// facts before it tests them.
 const VISITOR_PATTERN: &str = r"on\sPORT\sNONE\s(?!(?:SERVERS)\s\|)[^|]*\|(?!picored)";
 /// The most idle connections in all pools together. nginx counts them against `worker_connections`, which is often 768.
 const ALL_KEPT_MAX: usize = 256;
@@ -113,7 +116,7 @@ fn values(input: &HandOverInput<'_>) -> Value {
         // Matches half of the visitors' addresses. Those visitors try the second peer first.
         "odd": ODD,
         "visitor_facts": VISITOR_FACTS,
-        "visitor_pattern": VISITOR_PATTERN.replace("PORT", &port).replace("SERVERS", &one_of(&input.servers())),
+        "visitor_pattern": VISITOR_PATTERN.replace("PORT", &port).replace("SERVERS", &input.server_patterns()[0]),
         "trusted": rows("network", trusted),
         "address_headers": rows("header", &copied.address_headers),
         // The directives that keep a filter or a limit of the operator's from applying twice.
