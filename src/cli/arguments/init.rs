@@ -36,8 +36,9 @@ pub fn options(words: &[String], args: &RawArgs) -> Result<InitOptions, String> 
         ttl: ttl.map_err(|_| "--ttl takes whole seconds, such as 30")?,
         mail: args.list("mail"),
         chat: args.value("chat").map(|url| Chat::new(&url)),
-        // The command line has no options for these three.
+        // The command line has no options for these four.
         lowers_ttl: false,
+        publish_max: None,
         body_contains: None,
         check_settings: Vec::new(),
         each: args.has("each"),

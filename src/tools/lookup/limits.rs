@@ -1,10 +1,12 @@
 //! The providers' limits on requests, as they document them, and how long a failover of many sites takes within them.
+//! The number of records that a name can have is limited too.
 
 use core::fmt;
+use core::net::IpAddr;
 use core::ops::AddAssign;
 use core::time::Duration;
 
-use super::managed::{shared_handlers, variable};
+use super::managed::{Managed, shared_handlers, variable};
 use super::providers;
 use crate::config::Config;
 use crate::delivery;
@@ -175,6 +177,91 @@ fn failover_cost(config: &Config, handler: &delivery::Config) -> Cost {
         // The handler polls each write until it has ended.
         "hetzner" => Cost { reads: reads + sets + 2 * domains, writes: sets },
         _ => Cost { reads, writes: sets },
+    }
+}
+
+/// The largest DNS answer that crosses any network in one UDP packet, in bytes. Name servers and resolvers default to it.
+const ANSWER_BYTES_MAX: usize = 1_232;
+/// Hetzner's limit on the records in one set: `maxItems` of `set_records` in the API's schema.
+pub const HETZNER_RECORDS_MAX: usize = 50;
+
+/// A type of address record. Each type has its own set and its own answer.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum RecordType {
+    A,
+    Aaaa,
+}
+
+/// The most records of one type that a name should have, and the reason.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum RecordLimit<'a> {
+    /// More do not fit into [`ANSWER_BYTES_MAX`].
+    Answer { records: usize },
+    /// The provider refuses more.
+    Provider { name: &'a str, records: usize },
+}
+
+/// The stricter of the two limits on a record set. Hetzner is the only provider that is known to accept fewer records
+/// than an answer holds.
+pub fn of_record_set<'a>(name: &Managed<'a>, kind: RecordType) -> RecordLimit<'a> {
+    let records = records_in_answer(&name.name, kind);
+    match providers::name(name.handler) {
+        name @ "hetzner" if HETZNER_RECORDS_MAX < records => {
+            RecordLimit::Provider { name, records: HETZNER_RECORDS_MAX }
+        }
+        _ => RecordLimit::Answer { records },
+    }
+}
+
+/// How many records fit into an answer for `name` that has nothing else but the question and an OPT record.
+fn records_in_answer(name: &str, kind: RecordType) -> usize {
+    // RFC 1035, 4.1. In the question, the name takes two bytes more than its text. Each record points to it.
+    const HEADER: usize = 12;
+    const RECORD_WITHOUT_ADDRESS: usize = 12;
+    // RFC 6891, 6.1.2, without options.
+    const OPT: usize = 11;
+
+    let question = name.len() + 2 + 4;
+    let address = if kind == RecordType::A { 4 } else { 16 };
+    ANSWER_BYTES_MAX.saturating_sub(HEADER + question + OPT) / (RECORD_WITHOUT_ADDRESS + address)
+}
+
+impl RecordType {
+    pub const ALL: [Self; 2] = [Self::A, Self::Aaaa];
+
+    /// How many of these addresses need a record of this type.
+    pub fn count(self, addrs: &[IpAddr]) -> usize {
+        addrs.iter().filter(|addr| addr.is_ipv4() == (self == Self::A)).count()
+    }
+
+    /// Whether the name's handler writes records of this type.
+    pub fn is_written_for(self, name: &Managed<'_>) -> bool {
+        if self == Self::A { name.kinds().a } else { name.kinds().aaaa }
+    }
+}
+
+impl fmt::Display for RecordType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if *self == Self::A { "A" } else { "AAAA" })
+    }
+}
+
+impl RecordLimit<'_> {
+    pub fn records(self) -> usize {
+        match self {
+            Self::Answer { records } | Self::Provider { records, .. } => records,
+        }
+    }
+}
+
+impl fmt::Display for RecordLimit<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Answer { records } => {
+                write!(f, "only {records} fit into a DNS answer of {ANSWER_BYTES_MAX} bytes")
+            }
+            Self::Provider { name, records } => write!(f, "{name} allows only {records}"),
+        }
     }
 }
 

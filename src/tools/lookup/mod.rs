@@ -30,7 +30,7 @@ mod zones;
 
 pub use answer::NameAnswer;
 pub use client::DnsClient;
-pub use managed::{Kinds, Managed, managed, server_addresses, variable};
+pub use managed::{Kinds, Managed, managed, server_addresses, shared_handlers, variable};
 pub use ttls::ttls;
 
 /// The port of DNS.

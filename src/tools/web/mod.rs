@@ -30,6 +30,7 @@ pub use facts::learned::Renewals;
 pub use facts::plan::{HandOverPlan, SharedSite};
 pub use facts::survey::WebSurvey;
 pub use marks::is_primary_for_anyone;
+pub use render::relay::RELAY_SERVERS_MAX;
 pub use report::{HandOverReport, OperatorAdvice};
 pub use servers::{LineRemoval, SiteEdit, WebServers};
 pub use update::{AppliedUpdate, WebUpdate};

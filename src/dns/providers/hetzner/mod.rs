@@ -16,6 +16,7 @@ use crate::dns::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
 use crate::dns::records::{Family, Record, Zone};
 use crate::dns::settings::Settings;
 use crate::dns::update::{Provider, Update};
+use crate::tools::lookup::limits::HETZNER_RECORDS_MAX as RECORDS_MAX;
 use json::{RecordSets, Zones, has_next, reasons};
 
 /// The facts about Hetzner that the code for all providers needs.
@@ -41,9 +42,6 @@ pub const PROFILE: Profile = Profile {
     limits_writes_by_zone: false,
     has_proxy: false,
 };
-
-/// The most records in one set: `maxItems` of `set_records` in the API's schema.
-const RECORDS_MAX: usize = 50;
 
 struct Hetzner<'a>(&'a Api<'a>);
 

@@ -75,7 +75,7 @@ fn is_in_cluster(config: &Config, own: Option<SocketAddr>, ip: IpAddr) -> bool {
 }
 
 /// The number of servers that the file names, including this one.
-fn count_servers(config: &Config, own: Option<SocketAddr>) -> usize {
+pub fn count_servers(config: &Config, own: Option<SocketAddr>) -> usize {
     let membership = &config.agent.membership;
     let joins_itself = membership.join.iter().any(|target| match target {
         membership::Target::Addr(addr) => own == Some(*addr),

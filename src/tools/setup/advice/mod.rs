@@ -5,6 +5,7 @@
 mod apps;
 mod cluster;
 mod handlers;
+mod large_group;
 #[cfg(test)]
 mod tests;
 
@@ -13,17 +14,30 @@ use std::path::Path;
 
 use crate::config::{Config, Problem, fold};
 use crate::driver::net::advertise;
+pub use large_group::PROPOSED_PUBLISH_MAX;
+use large_group::ServerCount;
 
 /// All warnings about this configuration.
 pub fn notes(config: &Config) -> Vec<Problem> {
     let mut notes = Vec::new();
     cluster::warn(config, &mut notes);
     apps::warn(config, &mut notes);
+    notes.extend(size_notes(config));
     handlers::warn(config, &mut notes);
     if let Some(why) = config.log.file.as_deref().and_then(|file| why_log_cannot_open(Path::new(file))) {
         notes.push(Problem::unplaced("log.file", why));
     }
     // A mistake that many sites or servers share is reported only once.
+    fold(&mut notes);
+    notes
+}
+
+/// The warnings about limits that the number of servers exceeds.
+pub fn size_notes(config: &Config) -> Vec<Problem> {
+    let servers = ServerCount::Listed(cluster::count_servers(config, own_address(config)));
+
+    let mut notes = Vec::new();
+    large_group::warn(config, servers, &mut notes);
     fold(&mut notes);
     notes
 }

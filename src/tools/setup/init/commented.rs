@@ -20,8 +20,15 @@ pub fn text(options: &InitOptions, keys: &str) -> String {
     };
     let text = TEMPLATE.replace("@INSTALL@", INSTALL_HANDLERS).replace("@KEY@", keys);
     let text = text.replace("@WITNESSES@", &families::witnesses(&options.nodes, None));
+    let publish_max = options.chosen_publish_max().map(|count| format!("{PUBLISH_MAX}{count}"));
+    let text = text.replace("@PUBLISH_MAX@", &publish_max.unwrap_or_default());
     text.replace("@NODE@", &node).replace("@SERVERS@", &servers)
 }
+
+/// The app's further setting in a large group, without its value.
+const PUBLISH_MAX: &str = r#",
+      "// publish_max": "How many servers are in DNS at a time. The others are spares. Raise it if the load needs more.",
+      "publish_max": "#;
 
 /// The part about the servers if `--nodes` is not given.
 const JOIN: &str = r#""// join": "The addresses or host names of all servers, including this one. A server missing from this list can lose its DNS record.",

@@ -46,7 +46,10 @@ pub(super) fn file(options: &InitOptions, keys: &str, earlier: &SiteNames) -> Re
 
     // Make the other parts, and put the text together.
     let nodes = node_entries(&options.nodes);
-    let app = app_settings(&checked, options) + &standby_settings(options)?;
+    let mut app = app_settings(&checked, options) + &standby_settings(options)?;
+    if let Some(count) = options.chosen_publish_max() {
+        app += &format!(", \"publish_max\": {count}");
+    }
     let status_page = status_page_setting(options);
     let name_server: Option<IpAddr> = options.dns_server.as_ref().and_then(|server| server.parse().ok());
     let witnesses = families::witnesses(&options.nodes, name_server);
@@ -132,8 +135,14 @@ fn next_steps(
     let has_other_domains = !options.each && sites.iter().any(|site| site.bare != checked.bare);
     let hint = if has_other_domains { " If the other names are separate sites, add --each." } else { "" };
     let page_hint = if options.status_page.is_some() { PAGE_HINT } else { "" };
+    let spares_hint = match options.chosen_publish_max() {
+        Some(count) => format!(
+            "Only {count} servers are in DNS at a time, and the others are spares. If the load needs more, raise \"publish_max\".\n"
+        ),
+        None => String::new(),
+    };
     format!(
-        "The file has {servers}, and checks {name}.{hint}{save}\n{page_hint}Beside it, write the file dns.env with {source}:\n  \
+        "The file has {servers}, and checks {name}.{hint}{save}\n{spares_hint}{page_hint}Beside it, write the file dns.env with {source}:\n  \
          {secrets}\nThen run on each server: picored install {0}\nOr for all at once: scripts/deploy {0}\n\
          Both copy dns.env to {DNS_SECRETS}.\n",
         options.output.as_deref().unwrap_or("picored.json")

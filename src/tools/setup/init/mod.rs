@@ -20,7 +20,9 @@ mod site;
 
 use std::io::{self, Write};
 
+use super::advice;
 use crate::config::Config;
+use crate::delivery::inputs::line::FIRST_FEW;
 use crate::driver::disk::files;
 use crate::driver::os::console::{fail, print};
 use crate::driver::os::exit;
@@ -63,6 +65,8 @@ pub struct InitOptions {
     pub check_settings: Vec<(&'static str, String)>,
     /// The name of the primary server. The other servers are its read-only standbys.
     pub primary: Option<String>,
+    /// How many servers are in DNS at a time. Only `install` sets it. Otherwise a large group gets the proposed value.
+    pub publish_max: Option<usize>,
     /// The data that the standbys copy from the primary.
     pub copy: Vec<String>,
     /// Whether to add the handler that closes the port while the app is down.
@@ -77,6 +81,19 @@ pub struct InitOptions {
     pub node: Option<String>,
     /// The addresses of the servers, for the setting `join`.
     pub join: Vec<String>,
+}
+
+impl InitOptions {
+    /// The `publish_max` for a large group. `None` for a small cluster, and for a site with a primary.
+    pub fn proposed_publish_max(&self) -> Option<usize> {
+        let is_large = self.nodes.len().max(self.join.len()) > FIRST_FEW;
+        if is_large && self.primary.is_none() { Some(advice::PROPOSED_PUBLISH_MAX) } else { None }
+    }
+
+    /// The `publish_max` that the file gets, unless it has a primary.
+    fn chosen_publish_max(&self) -> Option<usize> {
+        self.publish_max.or(self.proposed_publish_max())
+    }
 }
 
 /// A configuration file that has not been written yet.
@@ -138,8 +155,12 @@ fn new_file(options: &InitOptions) -> Result<NewFile, String> {
     } else {
         complete::file(options, &keys, &site_names.unwrap_or_default())?
     };
-    for warning in limits::slow_failovers(&validate(&file.text, &keys)?) {
+    let config = validate(&file.text, &keys)?;
+    for warning in limits::slow_failovers(&config) {
         file.advice.insert_str(0, &format!("Warning: {warning}\n"));
+    }
+    for note in advice::size_notes(&config) {
+        file.advice.insert_str(0, &format!("Warning: {}\n", note.to_string().trim()));
     }
 
     if let Some(path) = &options.output {

@@ -295,7 +295,11 @@ fn the_largest_files_are_accepted_and_one_more_gets_one_refusal() {
         let text = text.replace(r#""checks""#, r#""min_up": "100%", "checks""#);
         let config = Config::parse(&text, "n1", Ok(()), &mut |_| Ok(String::new())).unwrap();
         assert_eq!((config.agent.apps.len(), config.servers.len()), (sites, servers));
-        assert_eq!(super::super::advice::notes(&config).len(), 1, "one warning about min_up");
+        assert_eq!(
+            super::super::advice::notes(&config).len(),
+            2,
+            "one warning each about min_up and the relay"
+        );
     }
     for (sites, servers, said) in [
         (65, 3, "65 sites"),
@@ -306,4 +310,21 @@ fn the_largest_files_are_accepted_and_one_more_gets_one_refusal() {
         let error = file(&many(sites, servers)).unwrap_err();
         assert!(error.lines().count() == 2 && error.contains(said), "{error}");
     }
+}
+
+#[test]
+fn more_than_eight_servers_get_publish_max() {
+    let publish_max = |options: &InitOptions| {
+        let config =
+            Config::parse(&file(options).unwrap().0, "n1", Ok(()), &mut |_| Ok(String::new())).unwrap();
+        config.agent.apps[0].policy.backup.as_ref().map(|backup| backup.publish_max)
+    };
+    assert_eq!(publish_max(&many(1, 8)), None);
+    assert_eq!(publish_max(&many(1, 9)), Some(4));
+    assert_eq!(publish_max(&InitOptions { publish_max: Some(6), ..many(1, 9) }), Some(6));
+    assert_eq!(publish_max(&InitOptions { primary: Some("n1".into()), ..many(1, 9) }), Some(1));
+    assert_eq!(publish_max(&InitOptions { nodes: many(1, 9).nodes, ..InitOptions::default() }), Some(4));
+
+    let advice = file(&many(1, 9)).unwrap().1;
+    assert!(advice.contains("Only 4 servers are in DNS") && advice.contains("DNS-01"), "{advice}");
 }

@@ -25,6 +25,8 @@ pub const TOKEN_CONTENT: &str = "relayed by picored\n";
 /// The most peers that the relay asks. nginx allows a request ten internal redirects. Each peer takes one, and the
 /// relay itself needs three.
 pub const PEERS_MAX: usize = 7;
+/// The most servers of a site among which the relay works.
+pub const RELAY_SERVERS_MAX: usize = PEERS_MAX + 1;
 /// The timeout for connecting to a peer, and so the delay that a dead peer causes. It leaves time to repeat one lost SYN.
 pub const TIMEOUT_SECS: usize = 2;
 /// The time that a peer has to answer once it has taken the connection. A small server may answer slowly while its ACME

@@ -10,7 +10,9 @@
 use serde_json::{Value, json};
 
 use super::remove;
+use crate::delivery::inputs::line::FIRST_FEW;
 use crate::encoding::json::{self, is_comment, members};
+use crate::tools::setup::advice::PROPOSED_PUBLISH_MAX;
 use crate::tools::setup::init::families;
 use crate::tools::setup::init::nodes::Node;
 
@@ -49,6 +51,12 @@ pub fn drop_derived(old: &mut Value) {
     for node in &nodes {
         let advertise = json!(families::advertise(node, &nodes));
         remove_if_equal(old, &format!("/nodes/{}", node.name), "advertise", &advertise);
+    }
+
+    if nodes.len() > FIRST_FEW {
+        for app in ["/apps/web", "/apps/{site}"] {
+            remove_if_equal(old, app, "publish_max", &PROPOSED_PUBLISH_MAX.into());
+        }
     }
 
     // The handler is called `dns`, or `dns-{site}` with `--each`. Its `DNS_SERVER` is noted, because init makes it a

@@ -7,6 +7,7 @@ mod alerts;
 mod dns;
 mod servers;
 mod site;
+mod spares;
 mod standby;
 
 use core::net::Ipv4Addr;
@@ -71,6 +72,7 @@ pub fn run(server: &mut LocalServer) -> Result<String, String> {
         Interview::ask_refuse,
         Interview::ask_primary,
         Interview::ask_data,
+        Interview::ask_publish_max,
         Interview::ask_dns,
         Interview::ask_ttl,
         Interview::ask_alerts,
