@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use picored::delivery::inputs::line::FIRST_FEW;
 use picored::delivery::{Config, Mode, Place};
 use picored::time::Instant;
 
@@ -23,7 +24,8 @@ pub struct Mail {
 pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app too, and overload one of the site.
-const TOPICS: [(&str, &str); 22] = [
+const TOPICS: [(&str, &str); 23] = [
+    ("spares-recovered", "spares-low"),
     ("writes-recovered", "writes-lost"),
     ("data-copy-recovered", "data-copy-failing"),
     ("primary-recovered", "primary-failing"),
@@ -140,6 +142,7 @@ pub fn judge(world: &World) {
         }
     }
     add_sites(world, &mut truth);
+    add_spares(world, &mut truth);
     for (subject, is_open) in truth {
         let is_wrong = last.get(&subject).is_some_and(|(told, _)| *told) != is_open;
         let mail = world.outside.mails.iter().rfind(|mail| mail.words().iter().any(|word| word.0 == subject));
@@ -171,6 +174,61 @@ fn add_sites(world: &World, truth: &mut BTreeMap<Subject, bool>) {
         let serves = world.nodes.iter().any(|node| node.is_running() && node.health[index] == Health::Up);
         truth.insert(subject, !serves);
     }
+}
+
+/// The rule for a large group: an app with more than eight servers, of which `publish_max` leaves some out of DNS.
+///
+/// The alarm `spares-low` must be open below the wanted number of spares, and closed from two more on. With `group`, the
+/// failure of a server needs no alarm if the server is out of DNS and healthy servers have all places. A false alarm
+/// remains an error.
+fn add_spares(world: &World, truth: &mut BTreeMap<Subject, bool>) {
+    let Some(places) = world.settings.backup.as_ref().map(|backup| backup.publish_max) else { return };
+    let mut handlers = world.settings.handlers.iter().filter(|mail| mail.mode == Mode::Event);
+    let is_grouped = handlers.clone().all(|mail| mail.group.is_some());
+    let is_for_people = handlers.any(|mail| mail.group.is_some() || mail.place == Place::OnePerSide);
+    let servers = known_servers(world);
+    if servers <= FIRST_FEW || servers <= places || places == 1 || !is_for_people {
+        return;
+    }
+
+    let wanted = places.min((servers - places).div_ceil(2));
+    for app in &world.settings.apps {
+        let subject = ("spares-low".into(), app.clone(), String::new());
+        let healthy = world.good(app).len();
+        let is_undecided =
+            (wanted..(wanted + 2).min(servers - places)).contains(&healthy.saturating_sub(places));
+        // The alarm stays as it is while the site is down, or no node may act.
+        let may_act = world
+            .nodes
+            .iter()
+            .any(|node| node.is_running() && node.agent.as_ref().is_some_and(|agent| !agent.waits()));
+        if is_undecided || healthy == 0 || !may_act {
+            truth.remove(&subject);
+        } else {
+            truth.insert(subject, healthy < places + wanted);
+        }
+    }
+
+    let is_spare = |app: &String, node: &String| {
+        let (published, good) = (world.records(app), world.good(app));
+        !published.contains(node) && published.iter().filter(|name| good.contains(name)).count() == places
+    };
+    truth.retain(|(topic, app, node), is_open| {
+        let is_needless = match &**topic {
+            "app-down" => is_spare(app, node),
+            "node-failed" => world.settings.apps.iter().all(|app| is_spare(app, node)),
+            _ => false,
+        };
+        !(is_grouped && *is_open && is_needless)
+    });
+}
+
+/// How many servers the running nodes know of, without those that have left. The node that knows the fewest counts.
+fn known_servers(world: &World) -> usize {
+    let running = world.nodes.iter().filter(|node| node.is_running());
+    let counts =
+        running.map(|node| world.view(node.index).iter().filter(|seen| seen.state != "left").count());
+    counts.min().unwrap_or(0)
 }
 
 /// Whether a local job of the node has never succeeded, and has nothing to publish because too few servers are up. The
