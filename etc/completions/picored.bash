@@ -53,7 +53,7 @@ _picored() {
     maint:--wait) all="15m 1h 8h 1d" ;;
     maint:--drain) all="15m 1h 8h 1d" ;;
     maint:--skip) all="$(_picored_names members)" ;;
-    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed retest-failing retest-recovered certificate-expiring certificate-renewed name-failing name-recovered copy-differs copy-recovered hand-over-failing hand-over-recovered standby-writable standby-recovered data-copy-failing data-copy-recovered writes-lost writes-recovered primary-failing primary-recovered packet-loss packet-loss-over disk-failing disk-recovered site-down site-overloaded site-recovered setup-differs setup-recovered renewal-failing renewal-recovered" ;;
+    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed retest-failing retest-recovered certificate-expiring certificate-renewed name-failing name-recovered copy-differs copy-recovered hand-over-failing hand-over-recovered standby-writable standby-recovered data-copy-failing data-copy-recovered writes-lost writes-recovered primary-failing primary-recovered packet-loss packet-loss-over disk-failing disk-recovered site-down site-overloaded site-recovered setup-differs setup-recovered renewal-failing renewal-recovered spares-low spares-recovered" ;;
     test-handler:--app) all="$(_picored_names apps)" ;;
     test-handler:--node) all="$(_picored_names members)" ;;
     esac

@@ -9,7 +9,7 @@
 
 use super::Delivery;
 use super::event::{Audience, Audiences, OutageFindings, Publication};
-use super::handler::{DeliveryContext, Handler, ShutdownState};
+use super::handler::{DeliveryContext, Handler, ModeState, ShutdownState};
 use super::inputs::config::{Config, Mode};
 use super::inputs::occurrence::Occurrence;
 use super::inputs::world::World;
@@ -99,7 +99,12 @@ fn update_event_handlers(
     }
 
     for outages in audiences.iter_mut() {
-        let events = world.is_past_settle.then(|| outages.review(pass, publication, news));
+        let events = world.is_past_settle.then(|| {
+            outages.forget_spares(world, &|alarm| {
+                handlers.iter().any(|handler| has_told_people(handler, alarm))
+            });
+            outages.review(pass, publication, news)
+        });
         let findings = events.as_deref().map(|events| OutageFindings { outages, events, publication });
         for handler in handlers.iter_mut() {
             if Audience::of(&handler.config) == outages.audience {
@@ -107,4 +112,10 @@ fn update_event_handlers(
             }
         }
     }
+}
+
+/// Whether the handler writes to people, and has sent an alarm about the subject of `alarm`.
+fn has_told_people(handler: &Handler, alarm: &Occurrence) -> bool {
+    let ModeState::Events(queue) = &handler.work else { return false };
+    Audience::of(&handler.config) == Audience::People && queue.log.open_alarms(alarm).next().is_some()
 }

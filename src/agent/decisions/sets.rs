@@ -27,7 +27,7 @@ impl Inputs<'_> {
         let ranked = ranking(self.evidence, self.delivery, own).decide(&jobs, &mut memory);
         own.memory = memory;
 
-        AppDecision {
+        let mut decision = AppDecision {
             name: own.name().into(),
             has_jobs: !jobs.is_empty(),
             published: own.published(self.delivery),
@@ -55,13 +55,22 @@ impl Inputs<'_> {
 
             // The app's settings.
             has_backups: own.policy.backup.is_some(),
+            spares: None,
             has_read_only_standby: own.policy.has_read_only_standby(),
             has_copy_ages: !own.policy.copied().is_empty(),
 
             // The results of probing the apps of failed members. `update_probes` fills these in later in the pass.
             verified: Vec::new(),
             endpoint_answers: Vec::new(),
+        };
+
+        // Only a shared job tells every node which servers are in DNS.
+        if let Some(backup) = &own.policy.backup
+            && own.shared_record(self.delivery).is_some()
+        {
+            decision.count_spares(backup.publish_max);
         }
+        decision
     }
 
     /// The input of the *fence* rule, which finds the healthy, published servers that could take this one's visitors.

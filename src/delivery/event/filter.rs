@@ -64,7 +64,15 @@ fn subscribes_to(config: &Config, kind: EventKind) -> bool {
         // It includes a kind for people only if the handler seems to write to people.
         Some(_) if config.events.is_empty() => is_grouped || config.place == Place::OnePerSide,
         // With `group`, listing an ordinary kind also includes the kinds that it implies.
-        Some(listed) => is_grouped && config.events.contains(&listed),
+        Some(listed) => {
+            // The events about spares stand in for those about apps and about nodes, so either implies them.
+            let also = match kind {
+                EventKind::SparesLow => EventKind::NodeFailed,
+                EventKind::SparesRecovered => EventKind::NodeJoined,
+                _ => listed,
+            };
+            is_grouped && (config.events.contains(&listed) || config.events.contains(&also))
+        }
     }
 }
 
@@ -77,12 +85,14 @@ fn implied_by(kind: EventKind) -> Option<EventKind> {
     match kind {
         EventKind::SiteDown
         | EventKind::SiteOverloaded
+        | EventKind::SparesLow
         | EventKind::HandOverFailing
         | EventKind::StandbyWritable
         | EventKind::DataCopyFailing
         | EventKind::WritesLost
         | EventKind::PrimaryFailing => Some(EventKind::AppDown),
         EventKind::SiteRecovered
+        | EventKind::SparesRecovered
         | EventKind::HandOverRecovered
         | EventKind::StandbyRecovered
         | EventKind::DataCopyRecovered

@@ -81,6 +81,9 @@ names! {
         /// not renew its certificates. Or that is over.
         RenewalFailing = "renewal-failing",
         RenewalRecovered = "renewal-recovered",
+        /// A site in a large group has few healthy spare servers left, or that is over. These two name no node.
+        SparesLow = "spares-low",
+        SparesRecovered = "spares-recovered",
     }
 }
 
@@ -155,6 +158,8 @@ impl EventKind {
             Self::SiteDown => (Site, Down, Alarm(self)),
             Self::SiteOverloaded => (Site, Up, Alarm(Self::SiteDown)),
             Self::SiteRecovered => (Site, Up, Recovery(Self::SiteDown)),
+            Self::SparesLow => (Site, Up, Alarm(self)),
+            Self::SparesRecovered => (Site, Up, Recovery(Self::SparesLow)),
         }
     }
 
@@ -164,6 +169,11 @@ impl EventKind {
 
     pub fn is_about_site(self) -> bool {
         self.properties().0 == Subject::Site
+    }
+
+    /// Whether the event says that a whole site is down or overloaded, or has recovered from that.
+    pub fn is_about_site_outage(self) -> bool {
+        self.topic() == Self::SiteDown
     }
 
     /// Whether the event is only raised by the node that it is about.
@@ -235,6 +245,8 @@ impl EventKind {
             | Self::SiteDown
             | Self::SiteOverloaded
             | Self::SiteRecovered
+            | Self::SparesLow
+            | Self::SparesRecovered
             | Self::SetupDiffers
             | Self::SetupRecovered
             | Self::RenewalFailing

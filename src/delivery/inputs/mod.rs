@@ -7,6 +7,8 @@ pub mod line;
 pub(super) mod occurrence;
 pub mod saved_event;
 pub mod server_status;
+pub mod spare_count;
+pub mod spares;
 mod standby_status;
 pub mod tag;
 pub mod turn_tag;

@@ -10,6 +10,8 @@ use std::rc::Rc;
 use serde::Serialize;
 
 use super::event_kind::EventKind;
+use super::spares;
+use super::world::AppDecision;
 use crate::check::AppState;
 use crate::encoding::json::objects;
 use crate::encoding::packed::packed;
@@ -106,6 +108,11 @@ impl Occurrence {
             EventKind::AppDown => self.app_name() == app,
             _ => false,
         }
+    }
+
+    /// Whether the event is about a spare of a large group, and people need not hear of it.
+    pub fn is_about_spare(&self, apps: &[AppDecision]) -> bool {
+        spares::is_needless(apps, self.kind.topic(), &self.node, self.app.as_deref())
     }
 
     pub fn is_alarm(&self) -> bool {

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use super::config::Place;
+use super::spare_count::Spares;
 use crate::membership::Member;
 use crate::safety::addresses::{self, Address, Addresses};
 use crate::safety::ranking::Instance;
@@ -79,6 +80,8 @@ pub struct AppDecision {
     pub endpoint_answers: Vec<(Rc<str>, bool)>,
     /// Whether `publish_max` is set, so that healthy servers may be kept out of DNS.
     pub has_backups: bool,
+    /// The site's spare capacity. It is only set for a large group.
+    pub spares: Option<Spares>,
     /// The app's primary server. There is only one if `publish_max` is 1.
     pub primary: Option<Rc<str>>,
     pub has_read_only_standby: bool,

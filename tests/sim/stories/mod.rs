@@ -45,6 +45,7 @@ pub mod setups;
 pub mod single_rules;
 pub mod site_alarms;
 pub mod sites;
+pub mod spares;
 pub mod standby;
 pub mod starts;
 pub mod status;

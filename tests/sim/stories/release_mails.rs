@@ -276,7 +276,7 @@ fn reboot(world: &mut World, node: &str) {
     world.start(node);
 }
 
-fn fail_turn(world: &mut World, node: &str) {
+pub fn fail_turn(world: &mut World, node: &str) {
     drain(world, node, mins(1));
     finish(world, node, json!({"cmd": "end-turn", "reason": "exit 3"}));
 }

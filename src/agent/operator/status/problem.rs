@@ -9,6 +9,7 @@ use crate::agent::outputs::fingerprint::SettingDifference;
 use crate::control;
 use crate::delivery::FirstRunWait;
 use crate::delivery::inputs::server_status::{StandIn, Vacancy};
+use crate::delivery::inputs::spare_count::Spares;
 use crate::membership::JoinEntry;
 use crate::safety::Reason;
 use crate::safety::ranking::position::Stage;
@@ -21,6 +22,8 @@ pub enum Problem<'a> {
     /// The apps whose sites are in this state. `lacks_text` means that servers answer, but without the text that the check
     /// expects.
     Sites { state: SiteState, lacks_text: bool, apps: Vec<String> },
+    /// A large group has few healthy spare servers left.
+    SparesLow { app: &'a str, spares: Spares },
     /// A rule has changed the app's desired set, or keeps one of its servers out.
     Safety { app: &'a str, reason: Reason },
     /// Every app that this node serves is down. Apps without checks, which are always up, do not count.

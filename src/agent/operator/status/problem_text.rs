@@ -23,6 +23,14 @@ impl fmt::Display for Problem<'_> {
                     site_text::describe(*state, *lacks_text)
                 )
             }
+            Self::SparesLow { app, spares } => {
+                write!(
+                    f,
+                    "{app} is low on spare servers: {} of {} are healthy",
+                    spares.healthy(),
+                    spares.total
+                )
+            }
             Self::Safety { app, reason } => {
                 write!(f, "{app}: ")?;
                 reason.fmt(f)

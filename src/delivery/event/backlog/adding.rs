@@ -6,7 +6,7 @@
 //! events can cancel each other: an `app-down` waits until its outage has lasted for the handler's setting
 //! `after`. If `app-up` comes before that, both are dropped.
 
-use super::queued::shortest_outage;
+use super::queued::{is_left_unsaid, shortest_outage};
 use super::{Backlog, Due, Queued};
 use crate::delivery::event::filter;
 use crate::delivery::inputs::config::Config;
@@ -29,6 +29,7 @@ const ONLY_CLOSING: &[EventKind] = &[
     EventKind::PrimaryRecovered,
     EventKind::SetupRecovered,
     EventKind::RenewalRecovered,
+    EventKind::SparesRecovered,
 ];
 
 impl Backlog {
@@ -40,7 +41,9 @@ impl Backlog {
         // An event is kept if it replaces an open alarm. Otherwise it must be news, on a topic that the handler
         // follows.
         let needs_open_alarm = due == Due::UnlessSent && ONLY_CLOSING.contains(&event.kind);
-        let is_news = !needs_open_alarm && filter::follows(config, world.node, &event);
+        let is_news = !needs_open_alarm
+            && filter::follows(config, world.node, &event)
+            && !is_left_unsaid(world, config, log, &event);
         if !is_news && !self.has_open_alarm(log, &event) {
             return;
         }

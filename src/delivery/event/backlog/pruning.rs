@@ -10,6 +10,7 @@
 
 use core::time::Duration;
 
+use super::queued::is_left_unsaid;
 use super::{Backlog, Due, Queued};
 use crate::delivery::event::filter;
 use crate::delivery::event::outages::Outages;
@@ -60,6 +61,12 @@ impl Backlog {
         }
         if *due == Due::Always {
             return false;
+        }
+
+        // An alarm about a published server waits for DNS to follow. If a spare takes its place meanwhile, it is needless.
+        // The recovery of an alarm that stays queued must stay too.
+        if self.previous(position).is_none() && is_left_unsaid(world, config, log, event) {
+            return true;
         }
 
         // A match in the log only counts for the first queued event of a subject. With `down, up` queued and an old `up` in

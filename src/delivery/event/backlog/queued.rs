@@ -12,6 +12,7 @@ use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::world::World;
+use crate::delivery::records::alert_log::AlertLog;
 use crate::delivery::runs::context::Pass;
 use crate::time::Instant;
 
@@ -25,6 +26,9 @@ const FIRST_QUORUM_WITHIN: Duration = Duration::from_secs(600);
 /// If a whole site is overloaded, or its pages lack the text that the check expects, the site's alarm says enough. With
 /// `group`, a server of that site only gets its own alarm once it has been down for this long.
 const INHIBITED_FOR: Duration = Duration::from_secs(120);
+
+/// How long a site must be low on spares to get an alarm. Servers that reboot together are back by then.
+const SPARES_LOW_FOR: Duration = Duration::from_secs(300);
 
 /// An event in the backlog.
 pub struct Queued {
@@ -116,6 +120,15 @@ impl Queued {
 
 /// How long an outage must last to get an alarm.
 pub(super) fn shortest_outage(world: &World<'_>, config: &Config, kind: EventKind) -> Duration {
+    if kind == EventKind::SparesLow {
+        return config.after.max(SPARES_LOW_FOR);
+    }
     let is_new_cluster = kind == EventKind::NoQuorum && config.group.is_some() && world.never_seen.is_some();
     if is_new_cluster { config.after.max(FIRST_QUORUM_WITHIN) } else { config.after }
+}
+
+/// Whether the handler's recipients need not hear of `event`, because its server is only a spare. An alarm that they
+/// have got is always followed up.
+pub(super) fn is_left_unsaid(world: &World<'_>, config: &Config, log: &AlertLog, event: &Occurrence) -> bool {
+    config.group.is_some() && event.is_about_spare(world.apps) && log.open_alarms(event).next().is_none()
 }

@@ -59,7 +59,8 @@ fn addition(server: &PublishedServer<'_>, detail: Detail) -> String {
     }
     // The server is healthy, and only `publish_max` keeps it out of DNS.
     if server.is_backup() && detail != Detail::Least {
-        return " and is on standby".into();
+        // Only a site with a primary has standbys.
+        return if server.app.primary.is_some() { " and is on standby" } else { " and is a backup" }.into();
     }
     if detail != Detail::All {
         return String::new();

@@ -22,7 +22,7 @@ impl<'a> AlertMessage<'a> {
         for item in &self.latest {
             // Only a handler with the setting `group` gets finished sentences.
             let title = match self.config.group {
-                Some(_) if item.event.kind.is_about_site() => self.site_sentence(item),
+                Some(_) if item.event.kind.is_about_site_outage() => self.site_sentence(item),
                 Some(_) => self.sentences(&[item], Detail::All).join("; "),
                 None => String::new(),
             };

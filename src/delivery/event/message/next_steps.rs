@@ -52,6 +52,9 @@ impl AlertMessage<'_> {
                 "Run `picored status`, and look for a cause that all servers share, such as a release, the database \
                  or a traffic spike."
             }
+            EventKind::SparesLow => {
+                "Run `picored status` to see which servers are down. Repair them, or add servers."
+            }
             EventKind::AppDown if alarm.is_failed_turn() => {
                 "Fix the cause and repeat the command, or run `picored maint off` on {node}."
             }

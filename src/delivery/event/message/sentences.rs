@@ -23,7 +23,7 @@ impl AlertMessage<'_> {
     /// The sentences about `items`. Sentences that differ only in the app become one, such as `api, web: par1 is down`.
     pub(super) fn sentences(&self, items: &[&Item], detail: Detail) -> Vec<String> {
         let mut groups = Vec::new();
-        for item in items.iter().filter(|item| !item.event.kind.is_about_site()) {
+        for item in items.iter().filter(|item| !item.event.kind.is_about_site_outage()) {
             self.add_sentences(&mut groups, item, detail);
         }
         // Replace each app's name by what this message calls its site, which may be a domain.

@@ -44,7 +44,7 @@ impl<'a> AlertMessage<'a> {
     pub(super) fn headlines(&self) -> Vec<Headline<'a>> {
         let mut headlines = Vec::new();
         // The sites that this message has events about.
-        for item in self.latest.iter().filter(|item| item.event.kind.is_about_site()) {
+        for item in self.latest.iter().filter(|item| item.event.kind.is_about_site_outage()) {
             add(&mut headlines, self.news(item), &item.event);
         }
 

@@ -9,6 +9,7 @@ use crate::check::cause::Cause;
 use crate::delivery::event::outages::with_certificate;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::spare_count::Spares;
 use crate::delivery::runs::run::join;
 use crate::safety::ranking::Verdict;
 use crate::text::shortened;
@@ -68,6 +69,10 @@ impl AlertMessage<'_> {
             EventKind::NameFailing => {
                 format!("on {node}{so_far}, {}", event.why())
             }
+            EventKind::SparesLow => match self.spares(event) {
+                Some(spares) => format!("low on spare servers{so_far}, {} left", spares.healthy()),
+                None => "low on spare servers".into(),
+            },
 
             // Events that keep their wording even if the recipients have not heard of an outage before.
             EventKind::NodeLeft => format!("{node} has left the cluster"),
@@ -97,6 +102,10 @@ impl AlertMessage<'_> {
             EventKind::PrimaryRecovered => format!("{node} no longer waits for a promotion{after}"),
             EventKind::SetupRecovered => format!("all servers have the same set-up again{after}"),
             EventKind::RenewalRecovered => format!("certificates can renew on {node} again{after}"),
+            EventKind::SparesRecovered if self.spares(event).is_some() => {
+                format!("enough spare servers again{after}")
+            }
+            EventKind::SparesRecovered => "the alarm about spare servers is over".into(),
             EventKind::NameRecovered => format!("no domain fails on {node} any more{after}"),
             EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
 
@@ -112,6 +121,11 @@ impl AlertMessage<'_> {
         let verdict = app.status(app.instance(&event.node)?).verdict;
         // The range has: flapping, old copy, strained, slow, flaky, mismatch, failing and down.
         (Verdict::Flapping..=Verdict::Down).contains(&verdict).then_some(verdict)
+    }
+
+    /// The current spare capacity of the event's site. `None` unless it is a large group.
+    fn spares(&self, event: &Occurrence) -> Option<Spares> {
+        self.world.app(event.app_name())?.spares
     }
 
     /// The sentence about an outage that is over, such as `par1 was down for 3 min (HTTP 502)`.
@@ -132,10 +146,12 @@ impl AlertMessage<'_> {
             EventKind::NoQuorum => "was unable to make changes",
             EventKind::PacketLoss => "had heavy packet loss",
             EventKind::DiskFailing => "could not write to its disk",
+            EventKind::SparesLow => "was low on spare servers",
             _ => "had a fault",
         };
+        let subject = if event.kind.is_about_site() { "the site" } else { &event.node };
         let length = duration_phrase("for", self.outage_secs(event));
-        format!("{} {state}{length}{}", event.node, detail.aside(&short_cause(event)))
+        format!("{subject} {state}{length}{}", detail.aside(&short_cause(event)))
     }
 
     /// The sentence about an expiring certificate. It is the same for all servers that share the certificate, so they

@@ -13,7 +13,7 @@ pub(super) struct Urgency {
     needs_attention: bool,
     /// A node without a quorum may be wrong about the others, so it says that first.
     is_lost_quorum: bool,
-    /// The event is neither local, nor a mere warning about a certificate, a dry run or a disk.
+    /// The event is neither local, nor a mere warning about a certificate, a dry run, a disk or the spares.
     affects_visitors: bool,
     /// An event about a server goes before one about a whole site, because older scripts choose their priority by
     /// `PICORED_EVENT` and do not know the site events. The message's text begins with the site all the same.
@@ -24,10 +24,13 @@ pub(super) struct Urgency {
 impl Urgency {
     pub fn of(item: &Item) -> Self {
         let kind = item.event.kind;
-        // `topic` maps a recovery to its alarm, so the recoveries from these three count too.
+        // `topic` maps a recovery to its alarm, so the recoveries from these four count too.
         let is_warning = matches!(
             kind.topic(),
-            EventKind::CertificateExpiring | EventKind::RetestFailing | EventKind::DiskFailing
+            EventKind::CertificateExpiring
+                | EventKind::RetestFailing
+                | EventKind::DiskFailing
+                | EventKind::SparesLow
         );
         Self {
             needs_attention: item.is_firing() && !item.event.is_planned(),

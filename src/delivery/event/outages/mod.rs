@@ -113,9 +113,9 @@ impl Outages {
     }
 
     /// Whether another outage can be opened. The limit is higher for the outage of a site, so that the outages of many
-    /// servers cannot crowd it out.
+    /// servers cannot crowd it out. Each site can have two: one about its visitors, and one about its spares.
     fn has_room_for(&self, alarm: &Occurrence) -> bool {
-        let reserve = if alarm.kind.is_about_site() { APPS_MAX } else { 0 };
+        let reserve = if alarm.kind.is_about_site() { 2 * APPS_MAX } else { 0 };
         self.open.len() < OUTAGES_MAX + reserve
     }
 
@@ -123,6 +123,14 @@ impl Outages {
     /// to date.
     pub fn clear(&mut self) {
         self.open.clear();
+    }
+
+    /// Forgets the outages of servers that have become spares, such as a failed one that another has replaced in DNS.
+    /// An outage stays if `is_reported` says that people have heard of it.
+    pub fn forget_spares(&mut self, world: &World<'_>, is_reported: &dyn Fn(&Occurrence) -> bool) {
+        if self.audience == Audience::People {
+            self.open.retain(|outage| !outage.alarm.is_about_spare(world.apps) || is_reported(&outage.alarm));
+        }
     }
 
     /// The alarms of the open outages.

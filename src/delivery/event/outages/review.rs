@@ -10,6 +10,7 @@ use super::{Audience, Outages, ReviewInProgress};
 use crate::delivery::event::publication::Publication;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::spares;
 use crate::delivery::inputs::world::World;
 use crate::delivery::runs::context::Pass;
 use crate::membership::Member;
@@ -49,6 +50,9 @@ impl Outages {
         }
         for app in world.apps {
             if let Some(alarm) = self.review_site(world, app) {
+                review.events.push(alarm);
+            }
+            if let Some(alarm) = self.review_spares(world, app) {
                 review.events.push(alarm);
             }
         }
@@ -126,12 +130,27 @@ impl Outages {
         let world = review.pass.world;
         let Some(kind) = self.state_of(world, member, topic, app) else { return };
 
-        if kind.is_alarm() {
+        if kind.is_alarm() && !self.ignores_as_spare(world, member, topic, app) {
             let outage = Some(self.describe(review, member, kind, app));
             let alarm = Occurrence { outage, ..Occurrence::new(kind, member, app) };
             if let Some(new_alarm) = self.raise(world, alarm) {
                 review.events.push(new_alarm);
             }
         }
+    }
+
+    /// Whether the subject gets no outage, because the server is only a spare. An outage that is open already is
+    /// still kept up to date.
+    fn ignores_as_spare(
+        &self,
+        world: &World<'_>,
+        member: &Member,
+        topic: EventKind,
+        app: Option<&str>,
+    ) -> bool {
+        let mut of_member = self.iter().filter(|alarm| alarm.node == member.name);
+        self.audience == Audience::People
+            && spares::is_needless(world.apps, topic, &member.name, app)
+            && !of_member.any(|alarm| alarm.kind.topic() == topic && alarm.app.as_deref() == app)
     }
 }

@@ -1,6 +1,7 @@
 //! The outages of whole sites. `safety::ranking::site` judges a site; this file only turns its state into events.
 //!
-//! A site has at most one open *alarm*, `site-down` or `site-overloaded`, and `site-recovered` ends it.
+//! A site has at most one open *alarm*, `site-down` or `site-overloaded`, and `site-recovered` ends it. In a large
+//! group it can also have the alarm `spares-low`, which `spares-recovered` ends.
 
 use super::Outages;
 use super::causes::{Causes, announced_cause, without_count};
@@ -30,14 +31,27 @@ impl Outages {
         self.raise(world, Occurrence { outage: Some(outage), ..Occurrence::of_site(kind, &app.name) })
     }
 
-    /// What is true now about the site of `subject`: its open alarm, or `site-recovered`. `None` if this node cannot
+    /// Opens the outage of a site that is low on spares. Returns its alarm if that is new.
+    pub(super) fn review_spares(&mut self, world: &World<'_>, app: &AppDecision) -> Option<Occurrence> {
+        let kind = state_of_spares(world, app).filter(|kind| kind.is_alarm())?;
+        let spares = app.spares?;
+
+        let why = format!("healthy spare servers: {} of {}", spares.healthy(), spares.total);
+        let outage = Outage { why: why.into(), since: world.unix_now, ..Outage::default() };
+        self.raise(world, Occurrence { outage: Some(outage), ..Occurrence::of_site(kind, &app.name) })
+    }
+
+    /// What is true now about the site of `subject`: its open alarm, or that alarm's recovery. `None` if this node cannot
     /// tell. The alarm also ends when no running server has the app any more.
     pub(super) fn current_of_site(&self, world: &World<'_>, subject: &Occurrence) -> Option<Occurrence> {
         let name = subject.app_name();
+        let is_about_outage = subject.kind.is_about_site_outage();
         let kind = match world.app(name) {
-            Some(app) => state_of_site(world, app)?,
+            Some(app) if is_about_outage => state_of_site(world, app)?,
+            Some(app) => state_of_spares(world, app)?,
             None if a_peer_has(world, name) => return None,
-            None => EventKind::SiteRecovered,
+            None if is_about_outage => EventKind::SiteRecovered,
+            None => EventKind::SparesRecovered,
         };
 
         if kind.is_alarm() {
@@ -56,6 +70,19 @@ fn state_of_site(world: &World<'_>, app: &AppDecision) -> Option<EventKind> {
         SiteState::Overloaded => Some(EventKind::SiteOverloaded),
         SiteState::Down if has_visitors(world, app) => Some(EventKind::SiteDown),
         SiteState::Down | SiteState::Maintenance | SiteState::Unknown => None,
+    }
+}
+
+/// The event that describes the site's spares. `None` leaves the alarm as it is. That is so while the spares are neither
+/// low nor plenty, while this node may be cut off, and while the site has a worse problem.
+fn state_of_spares(world: &World<'_>, app: &AppDecision) -> Option<EventKind> {
+    if world.may_act.is_err() || !matches!(app.site, SiteState::Well | SiteState::Degraded) {
+        return None;
+    }
+    match app.spares {
+        Some(spares) if spares.are_low() => Some(EventKind::SparesLow),
+        Some(spares) if !spares.are_plenty() => None,
+        _ => Some(EventKind::SparesRecovered),
     }
 }
 

@@ -6,7 +6,10 @@
 
 use super::lines::{counted, labelled, or_dash, push_line, push_table};
 use super::{cluster, handlers, overview, process, tables};
-use crate::control::{App, Status};
+use crate::check::AppState;
+use crate::control::{App, Instance, Status};
+use crate::membership::State;
+use crate::safety::ranking::Verdict;
 use crate::text::{alike, columns, visible};
 use crate::tools::commands::table::{Table, Tone};
 
@@ -85,9 +88,30 @@ fn short_form(out: &mut String, status: &Status, colour: bool) {
     cluster::hand_over(out, status);
     cluster::copies(out, status);
     labelled(out, "servers", &takeover_text(status));
+    failed_spares(out, status);
     let witnesses = status.witness.as_ref().map(|count| format!("; {count} witnesses answer"));
     labelled(out, "quorum", &(cluster::quorum_text(status) + &witnesses.unwrap_or_default()));
     overview::footer(out, status);
+}
+
+/// Appends a line for each app that is down on some servers. In a cluster without problems, those are spares.
+fn failed_spares(out: &mut String, status: &Status) {
+    for app in &status.apps {
+        let failed = app.instances.iter().filter(|instance| has_failed(instance));
+        let names = Vec::from_iter(failed.map(|instance| instance.node.clone()));
+        if !names.is_empty() {
+            labelled(
+                out,
+                "spares",
+                &format!("{} is down on {}; enough others are healthy", app.name, alike::few(&names)),
+            );
+        }
+    }
+}
+
+fn has_failed(instance: &Instance) -> bool {
+    let is_down = instance.state == AppState::Down || instance.verdict == Verdict::Unreachable;
+    instance.member == State::Dead || (instance.member != State::Left && is_down)
 }
 
 /// The cell with the app's published servers. It names them, or counts them if the names might not fit on the line. It

@@ -95,6 +95,9 @@ impl<'a> View<'a> {
 
         for instance in &decision.instances {
             let node = &instance.node;
+            if self.can_do_without(node, Some(app)) {
+                continue;
+            }
             let status = decision.status(instance);
             let is_suspected = matches!(status.contact, Contact::Suspected | Contact::Silent);
             let is_removed = overall.desired.is_some() && !overall.desires(node);

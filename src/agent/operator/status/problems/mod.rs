@@ -7,6 +7,7 @@ mod apps;
 mod cluster;
 mod handlers;
 mod settings;
+mod spares;
 mod summary;
 mod this_node;
 
@@ -40,6 +41,7 @@ impl<'a> View<'a> {
         self.of_differing_settings(&mut problems);
         self.of_unknown_names(&mut problems);
         self.of_unmanaged_records(&mut problems);
+        self.of_spares(&mut problems);
         self.of_sites(&mut problems);
         if problems.is_empty() {
             self.of_hand_over(&mut problems);
