@@ -277,6 +277,7 @@ fn a_handler_for_failed_nodes_hears_that_the_spares_are_low() {
 fn a_failed_turn_of_a_spare_is_reported() {
     let mut world = group(first_seed(), 10);
     let spare = spares(&world).remove(0);
+    world.ever_withdrawn.insert((spare.clone(), "web".into()));
     release_mails::fail_turn(&mut world, &spare);
     let mails = read(&mut world, 10);
     assert!(mails.len() == 1 && mails[0].contains("failed its release or reboot"), "{mails:?}");

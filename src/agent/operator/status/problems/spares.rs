@@ -14,6 +14,8 @@ impl<'a> View<'a> {
             | Problem::PacketLoss { node, .. }
             | Problem::DoorClosed { node: Some(node), .. } => !self.can_do_without(node, None),
             Problem::Down { app, instance, .. } => !self.can_do_without(&instance.node, Some(app)),
+            // A spare that was off when this node started has not been reached since.
+            Problem::NotJoined(entries) => entries.is_empty() || !self.has_spares_for_all_sites(),
             _ => true,
         });
 
@@ -23,6 +25,13 @@ impl<'a> View<'a> {
                 problems.insert(0, Problem::SparesLow { app: &app.name, spares });
             }
         }
+    }
+
+    /// Whether this node may act, and all its sites are large groups with enough spares.
+    fn has_spares_for_all_sites(&self) -> bool {
+        self.rules.may_act.is_ok()
+            && !self.decisions.is_empty()
+            && self.decisions.iter().all(|site| site.spares.is_some_and(|spares| !spares.are_low()))
     }
 
     /// Whether `node` is another server and only a spare, while no site is low on spares. Without `app`, it must be a
