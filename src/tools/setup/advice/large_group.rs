@@ -55,9 +55,12 @@ impl<'a> SiteSize<'a> {
     fn of(config: &'a Config, app: &'a AppConfig, count: ServerCount) -> Self {
         const ONE_ADDRESS: &[IpAddr] = &[IpAddr::V4(Ipv4Addr::UNSPECIFIED)];
 
-        let mut servers =
-            Vec::from_iter(config.servers.iter().map(|server| server.addresses(&app.check.name)));
-        servers.retain(|addrs| !addrs.is_empty());
+        let mut servers = Vec::new();
+        for server in config.servers.iter().filter(|server| server.serves(&app.check.name)) {
+            // The address of a host name may be unknown here.
+            let addrs = server.addresses(&app.check.name);
+            servers.push(if addrs.is_empty() { ONE_ADDRESS } else { addrs });
+        }
 
         // The servers that `nodes` does not list are taken to have as many addresses as this one.
         let own = [&app.publish[..], &config.agent.publish[..]].into_iter().find(|addrs| !addrs.is_empty());

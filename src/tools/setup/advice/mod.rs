@@ -34,7 +34,11 @@ pub fn notes(config: &Config) -> Vec<Problem> {
 
 /// The warnings about limits that the number of servers exceeds.
 pub fn size_notes(config: &Config) -> Vec<Problem> {
-    let servers = ServerCount::Listed(cluster::count_servers(config, own_address(config)));
+    let servers = if config.agent.safety.is_pool {
+        ServerCount::Unbounded
+    } else {
+        ServerCount::Listed(cluster::count_servers(config, own_address(config)))
+    };
 
     let mut notes = Vec::new();
     large_group::warn(config, servers, &mut notes);
