@@ -11,6 +11,7 @@ use crate::config::{Config, Problem, Server};
 use crate::control::{Member, Members, Request};
 use crate::driver::disk::files::{self, LoadError, look_up_host};
 use crate::membership::State;
+use crate::safety::ranking::Verdict;
 use crate::tags::Name;
 use crate::view::parse_addresses;
 
@@ -76,7 +77,10 @@ pub fn complete(config: &mut Config, members: &[Member], look_up: &dyn Fn(&str) 
 /// Whether the member is known to have its addresses now.
 fn is_present(member: &Member) -> bool {
     let is_running = member.state == State::Alive || member.state == State::Suspect;
-    is_running && tag(member, Name::Newcomer).is_none()
+    // A server that has lost its address goes on running, and its packets may still reach the others.
+    let mut findings = member.apps.iter().map(|app| tag(member, Name::Finding(&app.name)));
+    let has_lost_address = findings.any(|finding| finding == Some(Verdict::Unreachable.as_str()));
+    is_running && !has_lost_address && tag(member, Name::Newcomer).is_none()
 }
 
 /// The address for which the member's host name stands. A member that still has an older file publishes a fixed one.
@@ -147,6 +151,7 @@ mod tests {
             ("alive", r#""t.host": "198.51.100.7""#, "par1 198.51.100.7"),
             ("failed", r#""t.host": "198.51.100.7""#, "par1 198.51.100.7?"),
             ("alive", r#""t.host": "198.51.100.7", "t.new": "1""#, "par1 198.51.100.7?"),
+            ("alive", r#""t.host": "198.51.100.7", "w.q.web": "unreachable""#, "par1 198.51.100.7?"),
         ] {
             assert_eq!(servers(&[member("par1", "10.0.0.2", state, tags)]), [shown]);
         }

@@ -10,6 +10,7 @@ use crate::agent::{Action, Agent, LogEvent, UpkeepJob};
 use crate::control::children::upkeep::WebFilesState;
 use crate::encoding::hash::Fnv;
 use crate::membership::Member;
+use crate::safety::ranking::Verdict;
 use crate::tags::Name;
 use crate::time::Instant;
 
@@ -111,6 +112,9 @@ impl Agent {
             for tag in [Name::Host, Name::Newcomer, Name::Publish] {
                 hash.field(member.tags().get(tag).unwrap_or_default().as_bytes());
             }
+            let mut findings = self.apps.iter().map(|own| member.tags().get(Name::Finding(own.name())));
+            let has_lost_address = findings.any(|finding| finding == Some(Verdict::Unreachable.as_str()));
+            hash.field(&[u8::from(has_lost_address)]);
         }
         hash.hash()
     }
