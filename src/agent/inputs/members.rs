@@ -76,6 +76,12 @@ impl Agent {
 
     /// Logs the event. Errors that can repeat are logged only now and then.
     fn log_member_event(&mut self, now: Instant, event: &Gossip) {
+        // A server with a host name has two addresses in the gossip whenever it moves, which is no conflict.
+        if let Gossip::Conflict { node, .. } = event
+            && self.membership.member(node).is_some_and(|member| member.tags().has(Name::Host))
+        {
+            return;
+        }
         let is_sync = matches!(event, Gossip::Synced { error: None, .. });
         match event_text::of_membership(now, event) {
             // A node that asks for the turn syncs with every other server. That is not worth logging.
