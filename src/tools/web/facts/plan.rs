@@ -56,7 +56,7 @@ pub struct HandOverPlan {
 }
 
 /// Another server to which visitors can be handed over.
-#[derive(PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Peer {
     /// The server's name.
     pub node: String,

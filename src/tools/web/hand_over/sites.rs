@@ -20,7 +20,8 @@ use crate::tools::{lookup, roster};
 const PEERS_MAX: usize = 4;
 
 /// The part of the plan that follows from picored's configuration. The facts about the web server are left empty.
-pub fn plan(config: &Config, own: &Server) -> HandOverPlan {
+/// `former` are the peers in the installed plan.
+pub fn plan(config: &Config, own: &Server, former: &[Peer]) -> HandOverPlan {
     let mut plan = HandOverPlan {
         node: own.name.to_string(),
         marks: MARKS.into(),
@@ -36,7 +37,7 @@ pub fn plan(config: &Config, own: &Server) -> HandOverPlan {
         copied: Copied::default(),
     };
     let mut taken = BTreeSet::new();
-    add_sites(&mut plan, config, own, &mut taken);
+    add_sites(&mut plan, config, own, former, &mut taken);
 
     // An alias is a name with or without `www`. A site gets it unless another has it already.
     for site in &mut plan.sites {
@@ -47,7 +48,13 @@ pub fn plan(config: &Config, own: &Server) -> HandOverPlan {
 }
 
 /// Adds a site for each app that has both host names and peers. `taken` collects the names that belong to an app.
-fn add_sites(plan: &mut HandOverPlan, config: &Config, own: &Server, taken: &mut BTreeSet<String>) {
+fn add_sites(
+    plan: &mut HandOverPlan,
+    config: &Config,
+    own: &Server,
+    former: &[Peer],
+    taken: &mut BTreeSet<String>,
+) {
     // A host name belongs to only one app: the one whose handler updates its DNS records, or else the first that checks
     // it. `managed` lists the DNS names that handlers update, each with its handler.
     let managed = lookup::managed(config);
@@ -59,7 +66,7 @@ fn add_sites(plan: &mut HandOverPlan, config: &Config, own: &Server, taken: &mut
         let mut names = Vec::from_iter(names_of_app(config, app));
         names.retain(|name| is_covered(config, app, name) && !taken.contains(name));
         taken.extend(names.iter().cloned());
-        let peers = peers_for(config, own, app);
+        let peers = peers_for(config, own, former, app);
         // The app's address on this server. IPv4 is preferred.
         let Some(&addr) = addresses.iter().min_by_key(|addr| addr.is_ipv6()) else { continue };
 
@@ -93,13 +100,15 @@ fn is_covered(config: &Config, app: &str, name: &str) -> bool {
 
 /// The app's peers, the best first. The servers in the app's setting `prefer` come first, in that order. The others
 /// follow in the order of the configuration, beginning after this server and wrapping around at the end.
-fn peers_for(config: &Config, own: &Server, app: &str) -> Vec<Peer> {
+fn peers_for(config: &Config, own: &Server, former: &[Peer], app: &str) -> Vec<Peer> {
     let ring = config.servers.iter().cycle().skip_while(|server| server.name != own.name);
     let others = ring.skip(1).take(config.servers.len() - 1);
     // An absent server gets no visitors, so it only fills a place that is left. The site thus keeps its files meanwhile.
     let mut others = Vec::from_iter(others);
     others.sort_by_key(|other| other.is_absent);
-    let mut peers = Vec::from_iter(others.iter().filter_map(|other| as_peer(own, other, app)));
+    let mut peers = Vec::from_iter(
+        others.iter().filter_map(|other| as_absent_peer(other, former, app).or(as_peer(own, other, app))),
+    );
 
     if let Some(backup) = policy_of(config, app).and_then(|policy| policy.backup.as_ref()) {
         peers.sort_by_key(|peer| {
@@ -108,6 +117,15 @@ fn peers_for(config: &Config, own: &Server, app: &str) -> Vec<Peer> {
     }
     peers.truncate(PEERS_MAX);
     peers
+}
+
+/// An absent server keeps its former address. DNS may give none, and a site without peers would lose its rules, such as the
+/// one that makes a standby refuse writes.
+fn as_absent_peer(other: &Server, former: &[Peer], app: &str) -> Option<Peer> {
+    if !other.is_absent || !other.serves(app) {
+        return None;
+    }
+    former.iter().find(|peer| *peer.node == *other.name).cloned()
 }
 
 /// The other server as a peer, if it has an address for the app in a family that this server has too. IPv4 is preferred.

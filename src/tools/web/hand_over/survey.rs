@@ -23,6 +23,7 @@ use crate::tools::web::facts::plan::{Container, HandOverPlan, SharedSite, answer
 use crate::tools::web::facts::survey::{CHOICE_FILE, WebSurvey};
 use crate::tools::web::facts::trust::Trust;
 use crate::tools::web::names::https_checks;
+use crate::tools::web::render::relay;
 use crate::tools::web::servers::WebServers;
 use crate::view::is_private;
 
@@ -47,14 +48,19 @@ impl WebSurvey {
 /// See [`WebSurvey::of`].
 fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<WebSurvey> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
-    let mut plan = sites::plan(config, own);
+    let stored = HandOverPlan::read_in(FOLDER).unwrap_or_default();
+    let mut plan = sites::plan(config, own, stored.as_ref().map_or(&[], |stored| &stored.peers));
     if plan.sites.is_empty() && !Path::new(FOLDER).exists() && !plan.is_self_updating {
         return None;
     }
 
     let web_servers = WebServers::find(plan.addr());
     let caveat = if plan.sites.is_empty() { None } else { web_servers.caveat() };
-    describe_web_server(&mut plan, &web_servers);
+    // The updates are on from the first files that picored writes, and an upgrade keeps them as they are.
+    let has_files = stored.is_some() || Path::new(relay::FOLDER).exists();
+    let is_upgrade = has_files && Path::new(CONFIG_DEFAULT).exists();
+    plan.is_self_updating |= !is_upgrade || stored.as_ref().is_some_and(|stored| stored.is_self_updating);
+    describe_web_server(&mut plan, stored, &web_servers);
 
     let ca_files = Vec::from_iter(plan.sites.iter().map(|site| ca_file(config, site)));
     let local = local_address(own, &plan);
@@ -112,16 +118,12 @@ fn stored_choice() -> Option<bool> {
 }
 
 /// Adds the facts about the web server to the plan: its container, its settings, and the names that it must not hand over.
-fn describe_web_server(plan: &mut HandOverPlan, web_servers: &WebServers) {
-    let stored = HandOverPlan::read_in(FOLDER).unwrap_or_default();
+fn describe_web_server(plan: &mut HandOverPlan, stored: Option<HandOverPlan>, web_servers: &WebServers) {
     let is_first_install = !Path::new(CONFIG_DEFAULT).exists();
     // A proxy that cannot hand over is recorded only by the first install, and then kept. So an upgrade does not make
     // an existing installation begin to warn.
     plan.has_other_proxy = web_servers.has_other_proxy()
         && (is_first_install || stored.as_ref().is_some_and(|stored| stored.has_other_proxy));
-
-    plan.is_self_updating |=
-        is_first_install || stored.as_ref().is_some_and(|stored| stored.is_self_updating);
 
     // If the web server was in a container and nothing listens now (`is_silent`), the container is down. Its
     // configuration cannot be read then, so the stored facts still apply.
