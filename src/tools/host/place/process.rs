@@ -36,7 +36,7 @@ impl Process {
         entries.filter_map(|entry| Self::with_pid(entry.file_name().to_str()?.parse().ok()?)).collect()
     }
 
-    fn with_pid(pid: i32) -> Option<Self> {
+    pub fn with_pid(pid: i32) -> Option<Self> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         // The line is `PID (NAME) STATE PARENT …`, and the name may itself contain parentheses.
         let (name, rest) = stat.split_once('(')?.1.rsplit_once(") ")?;

@@ -2,6 +2,7 @@
 //! put such an edit into effect, although it may be unfinished.
 
 use core::time::Duration;
+use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -17,7 +18,9 @@ pub struct LastEdit(Option<(SystemTime, PathBuf)>);
 
 impl LastEdit {
     pub fn note(&mut self, place: &Place, path: &Path) {
-        if let Some(at) = changed_at(place, path) {
+        // A link that was pointed at another file has changed, however old that file is.
+        let link = if place.is_container() { None } else { path.symlink_metadata().ok() };
+        if let Some(at) = changed_at(place, path).max(link.as_ref().and_then(ctime)) {
             self.0 = self.0.take().max(Some((at, path.into())));
         }
     }
@@ -40,6 +43,9 @@ impl LastEdit {
 /// When the file last changed. This is its `ctime`, because a file that was moved or copied into place may keep an old
 /// `mtime`.
 pub fn changed_at(place: &Place, path: &Path) -> Option<SystemTime> {
-    let file = place.open(path).and_then(|file| file.metadata()).ok()?;
+    ctime(&place.open(path).and_then(|file| file.metadata()).ok()?)
+}
+
+fn ctime(file: &Metadata) -> Option<SystemTime> {
     Some(UNIX_EPOCH + Duration::new(file.ctime().try_into().ok()?, file.ctime_nsec().try_into().ok()?))
 }

@@ -127,8 +127,6 @@ impl WebServer for ApacheServer {
         Changes { diff: Vec::new(), notes }
     }
 
-    /// Reloads Apache on the host. In a container, that is left to the operator: a graceful restart with a wrong file ends
-    /// Apache, and only its own program could test the file first.
     fn reload_obstacle(&self) -> Option<String> {
         let WebInstance { name, place, process, .. } = &self.instance;
         if place.is_container() {
@@ -139,6 +137,8 @@ impl WebServer for ApacheServer {
         self.last_edit.obstacle(name, written_at.max(process.clone()?.master().started_at()))
     }
 
+    /// Reloads Apache on the host. In a container, that is left to the operator: a graceful restart with a wrong file ends
+    /// Apache, and only its own program could test the file first.
     fn reload(&self) -> Result<Reloaded, String> {
         if self.instance.place.is_container() {
             return Ok(Reloaded::ByOperator);

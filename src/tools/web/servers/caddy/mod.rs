@@ -165,7 +165,9 @@ impl WebServer for CaddyServer {
         let WebInstance { name, place, process, .. } = &self.instance;
         let saved_at = CONFIG_HOMES.iter().map(|home| format!("{home}/caddy/autosave.json"));
         let saved_at = saved_at.filter_map(|file| changed_at(place, file.as_ref())).max();
-        self.last_edit.obstacle(name, saved_at.max(process.as_ref()?.started_at()))
+        let obstacle = self.last_edit.obstacle(name, saved_at.max(process.as_ref()?.started_at()))?;
+        // Caddy neither loads nor saves a configuration that it has already.
+        Some(obstacle + " (after a change of only comments, `caddy reload` needs --force)")
     }
 
     fn reload(&self) -> Result<Reloaded, String> {

@@ -27,7 +27,7 @@ use super::directives::{Directive, Syntax, blocks_named, blocks_with_line};
 use super::last_edit::LastEdit;
 use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
-use crate::tools::host::place::process::option;
+use crate::tools::host::place::process::{Process, option};
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::Challenges;
 use crate::tools::web::facts::flaw::Flaw;
@@ -60,6 +60,8 @@ struct NginxServer {
     instance: WebInstance,
     /// The path of its main configuration file.
     file: PathBuf,
+    /// The master process, if that is known for certain.
+    master: Option<Process>,
     /// The `http` block of the configuration.
     http: Directive,
     /// The reason why a part of the configuration could not be read, if that is so.
@@ -82,10 +84,12 @@ impl Adapter for Nginx {
         let file = main_file(&instance);
         let mut reading = ConfigReading::new(&instance.place);
         let tree = Directive::read(&mut reading, &file, Syntax::Nginx);
+        let master = reload::master(&instance, &tree);
         let http = tree.block.into_iter().find(|block| block.word(0) == "http").unwrap_or_default();
         Box::new(NginxServer {
             instance,
             file,
+            master,
             http,
             gap: reading.gap,
             traces: reading.traces,
@@ -224,11 +228,11 @@ impl WebServer for NginxServer {
     }
 
     fn reload_obstacle(&self) -> Option<String> {
-        self.last_edit.obstacle(&self.instance.name, reload::loaded_at(&self.instance))
+        self.last_edit.obstacle(&self.instance.name, self.master.as_ref().and_then(reload::loaded_at))
     }
 
     fn reload(&self) -> Result<Reloaded, String> {
-        reload::reload(&self.instance, &self.file).map(|()| Reloaded::Done)
+        reload::reload(&self.instance, self.master.as_ref(), &self.file).map(|()| Reloaded::Done)
     }
 
     fn names(&self) -> Vec<String> {

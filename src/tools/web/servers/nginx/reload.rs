@@ -10,8 +10,11 @@ use rustix::process::Signal;
 
 use crate::tools::host::place::process::Process;
 use crate::tools::web::servers::adapter::{WebInstance, run};
+use crate::tools::web::servers::directives::Directive;
 use crate::tools::web::servers::traces::HEADING;
 
+/// The default of the directive `pid` in the packages of nginx.
+const PID_FILE: &str = "/run/nginx.pid";
 /// The longest wait for a reload, in which nginx may have to resolve the names of its upstreams.
 const RELOAD_TIME_MAX: Duration = Duration::from_secs(15);
 /// The pause between two looks at nginx's workers.
@@ -33,25 +36,37 @@ fn can_test(instance: &WebInstance) -> bool {
     !instance.place.is_container() && instance.process.is_some() && run(&["nginx", "-v"]).is_ok()
 }
 
+/// The master process of the nginx with the configuration `tree`. In systemd's sandbox, picored cannot see which process
+/// takes the site's connections, and the machine may run several nginx. So the file with the process ID decides there.
+pub fn master(instance: &WebInstance, tree: &Directive) -> Option<Process> {
+    if let Some(front) = instance.front() {
+        return Some(front.clone());
+    }
+    let file = tree.children("pid").first().map_or(PID_FILE, |pid| pid.word(1));
+    let process = Process::with_pid(fs::read_to_string(file).ok()?.trim().parse().ok()?)?;
+    (process.name == instance.name).then_some(process)
+}
+
 /// Reloads nginx with its own program, after a test. If that program cannot be run, as with a container, it signals the
 /// master process instead.
-pub fn reload(instance: &WebInstance, file: &Path) -> Result<(), String> {
+pub fn reload(instance: &WebInstance, master: Option<&Process>, file: &Path) -> Result<(), String> {
+    let old = master.map(workers).unwrap_or_default();
     // `front` is the master process, if this nginx takes the site's connections.
-    match instance.front() {
-        Some(master) if !can_test(instance) => reload_by_signal(master),
-        _ => {
-            test(instance, file)?;
-            run(&["nginx", "-c", &file.to_string_lossy(), "-s", "reload"]).map(drop)
-        }
+    if let Some(front) = instance.front().filter(|_| !can_test(instance)) {
+        front.signal(Signal::HUP).map_err(|error| format!("cannot signal it: {error}"))?;
+        return wait_for_workers(front, &old).map_err(|why| why + ", as in `docker compose logs`");
+    }
+
+    test(instance, file)?;
+    run(&["nginx", "-c", &file.to_string_lossy(), "-s", "reload"])?;
+    match master {
+        Some(master) if !old.is_empty() => wait_for_workers(master, &old),
+        _ => Ok(()),
     }
 }
 
-/// Sends SIGHUP, and waits for new workers. The master tests the new configuration itself, and replaces its workers only if
-/// that passes.
-fn reload_by_signal(master: &Process) -> Result<(), String> {
-    let old = workers(master);
-    master.signal(Signal::HUP).map_err(|error| format!("cannot signal it: {error}"))?;
-
+/// Waits until the `old` workers are replaced. The master tests a new configuration itself, and keeps them if that fails.
+fn wait_for_workers(master: &Process, old: &[Process]) -> Result<(), String> {
     let deadline = Instant::now() + RELOAD_TIME_MAX;
     while Instant::now() < deadline {
         let now = workers(master);
@@ -60,13 +75,13 @@ fn reload_by_signal(master: &Process) -> Result<(), String> {
         }
         std::thread::sleep(PAUSE);
     }
-    Err("it has refused its configuration; its log says why, as in `docker compose logs`".into())
+    Err("it has refused its configuration; its log says why".into())
 }
 
 /// When nginx last loaded its configuration. It starts new workers then. It also replaces a worker that has crashed, so the
 /// oldest one counts.
-pub fn loaded_at(instance: &WebInstance) -> Option<SystemTime> {
-    workers(&instance.process.clone()?.master()).iter().filter_map(Process::started_at).min()
+pub fn loaded_at(master: &Process) -> Option<SystemTime> {
+    workers(master).iter().filter_map(Process::started_at).min()
 }
 
 /// The master's children that take requests. A worker that is shutting down has another title.

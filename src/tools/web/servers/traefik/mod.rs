@@ -146,12 +146,12 @@ impl WebServer for TraefikServer {
         Some(if written == self.folder { Vec::new() } else { vec![Flaw::Unknown] })
     }
 
-    /// Writes picored's file again, and waits until Traefik has loaded it.
     /// Traefik watches its files, so the operator's edits are in effect already.
     fn reload_obstacle(&self) -> Option<String> {
         None
     }
 
+    /// Writes picored's file again, and waits until Traefik has loaded it.
     fn reload(&self) -> Result<Reloaded, String> {
         HandOverPlan::read_in(FOLDER)?.iter().try_for_each(|plan| file::replace_and_test(plan, FOLDER))?;
         Ok(Reloaded::Done)
