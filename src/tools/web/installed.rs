@@ -4,11 +4,13 @@
 //! refer to picored.
 
 use core::net::IpAddr;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::facts::FOLDER;
 use super::facts::learned::Learned;
 use super::facts::plan::HandOverPlan;
+use super::marks;
 use super::render::relay;
 use super::servers::{Leftover, WebServers};
 
@@ -16,6 +18,16 @@ impl HandOverPlan {
     /// The plan in `/etc/picored-web`, if there is a readable one.
     pub fn installed() -> Option<Self> {
         Self::read_in(FOLDER).unwrap_or_default()
+    }
+
+    /// Whether the last test that got an answer has found picored's line in effect for any site.
+    pub fn had_line(&self) -> bool {
+        self.sites.iter().flat_map(|site| &site.names).any(|name| marks::had_line(self, name))
+    }
+
+    /// The addresses of this server and of its peers.
+    pub fn addresses(&self) -> BTreeSet<IpAddr> {
+        self.sites.iter().map(|site| site.addr).chain(self.peers.iter().map(|peer| peer.addr)).collect()
     }
 }
 
