@@ -31,15 +31,22 @@ pub fn own(report: &mut DoctorReport, path: &Path, config: &Config, is_staged: b
         let successor = advertise::public_successor(addr).filter(|new| !configured.contains(new));
         let instead = successor.map(|new| format!(", which has {new}")).unwrap_or_default();
 
+        let advice = match &config.host {
+            Some(host) if config.agent.changing_address == Some(addr) => {
+                format!("If the address has changed, check that the dynamic DNS has updated {host}")
+            }
+            _ => ADVICE.into(),
+        };
+
         if lost.contains(&addr.to_string()) {
             let text = format!("{addr} does not lead to this server{instead}");
             if is_staged {
-                report.note(&format!("{text}. {ADVICE}"));
+                report.note(&format!("{text}. {advice}"));
             } else {
-                report.fail(&text, &format!("{ADVICE}. Otherwise check the interface and the firewalls."));
+                report.fail(&text, &format!("{advice}. Otherwise check the interface and the firewalls."));
             }
         } else if successor.is_some() && fails_verify(config, addr) {
-            report.note(&format!("{addr} does not answer, and is not on this server{instead}. {ADVICE}"));
+            report.note(&format!("{addr} does not answer, and is not on this server{instead}. {advice}"));
         }
     }
 }
