@@ -110,7 +110,7 @@ certificates: ## move a site from one server to three, and renew its certificate
 systemd: ## walk through the first cluster, the drill, a reboot and an upgrade, on servers with systemd
 	@scripts/dev/setup test
 	@scripts/dev/static
-	@cargo test --locked --test servers -- first_cluster::systemd:: without_engine:: --ignored --test-threads=2
+	@cargo test --locked --test servers -- first_cluster::systemd:: without_engine:: web_updates:: --ignored --test-threads=2
 
 systems: ## test on Debian 13, with the newest web servers, OpenSSH and PostgreSQL, and on a mix (KINDS=debian-13, newest or mixed)
 	@scripts/dev/setup test
@@ -125,11 +125,11 @@ arm: ## test the ARM build with qemu, alone and in a cluster with x86_64
 	@ARCH=aarch64 scripts/dev/static
 	@scripts/dev/arm
 
-test-long: ## upgrade sites behind Caddy, and simulate each pair of features and a month of thirty unsteady servers
+test-long: ## upgrade sites behind Caddy, change an address ten times, and simulate each pair of features and a month of thirty unsteady servers
 	@scripts/dev/setup test
 	@scripts/dev/static
 	@scripts/dev/test --test servers --test sim -- \
-		--ignored caddy_loses_no_request a_month_by_name_and_by_steadiness each_pair_of_features_is_judged
+		--ignored caddy_loses_no_request lives_through_ten_changes a_month_by_name_and_by_steadiness each_pair_of_features_is_judged
 
 ##@ Search for faults
 

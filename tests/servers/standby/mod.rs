@@ -5,6 +5,7 @@ mod bad_days;
 mod costs;
 mod current_folder;
 mod lacks;
+mod moving;
 mod pasted;
 mod promotions;
 mod random;
