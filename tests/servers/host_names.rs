@@ -173,7 +173,7 @@ impl Home {
         let has_heard = format!("picored members --json | grep -q '\"{skipped}'");
         within(120, "par1 to try that address", || self.pair.at("fra1").try_run(&has_heard));
         self.wait_until_relay_stops();
-        self.pair.wait_for_status("par1", "cannot reach it");
+        self.pair.wait_for_status("par1", "stays out of DNS until another server reaches its web port");
         self.assert_stranger_gets_nothing();
     }
 
