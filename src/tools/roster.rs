@@ -11,7 +11,7 @@ use crate::config::{Config, Problem, Server};
 use crate::control::{Member, Members, Request};
 use crate::driver::disk::files::{self, LoadError, look_up_host};
 use crate::membership::State;
-use crate::safety::ranking::Verdict;
+use crate::safety::ranking::tags::has_reported_lost_address;
 use crate::tags::Name;
 use crate::view::parse_addresses;
 
@@ -78,8 +78,8 @@ pub fn complete(config: &mut Config, members: &[Member], look_up: &dyn Fn(&str) 
 fn is_present(member: &Member) -> bool {
     let is_running = member.state == State::Alive || member.state == State::Suspect;
     // A server that has lost its address goes on running, and its packets may still reach the others.
-    let mut findings = member.apps.iter().map(|app| tag(member, Name::Finding(&app.name)));
-    let has_lost_address = findings.any(|finding| finding == Some(Verdict::Unreachable.as_str()));
+    let has_lost_address =
+        member.apps.iter().any(|app| has_reported_lost_address(&app.name, |name| tag(member, name)));
     is_running && !has_lost_address && tag(member, Name::Newcomer).is_none()
 }
 

@@ -10,7 +10,7 @@ use crate::agent::{Action, Agent, LogEvent, UpkeepJob};
 use crate::control::children::upkeep::WebFilesState;
 use crate::encoding::hash::Fnv;
 use crate::membership::Member;
-use crate::safety::ranking::Verdict;
+use crate::safety::ranking::tags::has_reported_lost_address;
 use crate::tags::Name;
 use crate::time::Instant;
 
@@ -112,8 +112,10 @@ impl Agent {
             for tag in [Name::Host, Name::Newcomer, Name::Publish] {
                 hash.field(member.tags().get(tag).unwrap_or_default().as_bytes());
             }
-            let mut findings = self.apps.iter().map(|own| member.tags().get(Name::Finding(own.name())));
-            let has_lost_address = findings.any(|finding| finding == Some(Verdict::Unreachable.as_str()));
+            let has_lost_address = self
+                .apps
+                .iter()
+                .any(|own| has_reported_lost_address(own.name(), |name| member.tags().get(name)));
             hash.field(&[u8::from(has_lost_address)]);
         }
         hash.hash()

@@ -96,6 +96,11 @@ pub fn follows_single_results(name: Name<'_>) -> bool {
     matches!(name, Name::Latest(_))
 }
 
+/// Whether a server says that it has lost its addresses for `app`. `tag` gives the value of one of its tags.
+pub fn has_reported_lost_address<'a>(app: &str, tag: impl Fn(Name<'_>) -> Option<&'a str>) -> bool {
+    tag(Name::Finding(app)) == Some(Verdict::Unreachable.as_str())
+}
+
 /// Whether a member's last tags show strain, even if it has failed since.
 pub fn has_reported_strain(member: &Member, app: &str) -> bool {
     member.tags().has(Name::Strain(app))
