@@ -178,6 +178,11 @@ many: ## measure up to 64 sites on three servers, and up to 256 servers (PARTS=s
 	@$(if $(PICORED),,scripts/dev/static)
 	@scripts/dev/many $(PARTS)
 
+pool: ## count the failed requests at 50 unsteady servers, while 10 are added and 10 removed (QUICK=1: short)
+	@scripts/dev/setup test
+	@$(if $(PICORED),,scripts/dev/static)
+	@scripts/dev/pool
+
 churn: ## measure the CPU time of one node among up to 1,000 that change, beside memberlist's (SIZES=)
 	@scripts/dev/setup test
 	@$(if $(PICORED),,scripts/dev/static)
@@ -201,4 +206,4 @@ picture: ## take the manual's picture of the status page again
 	@scripts/dev/setup test
 	@cargo test --locked --test handlers picture:: -- --ignored
 
-.PHONY: all demo test test-share test-rest test-all test-long search picture quick handlers certificates systemd systems interop acceptance soak supervision arm check sim fuzz static dist rss hot churn scale bench failover visitors many providers install help
+.PHONY: all demo test test-share test-rest test-all test-long search picture quick handlers certificates systemd systems interop acceptance soak supervision arm check sim fuzz static dist rss hot churn scale bench failover visitors many pool providers install help

@@ -189,7 +189,7 @@ class WideWire(Wire):
 
 
 class Web:
-    """The checked application. It answers every request at 127.0.0.1:80 of each node."""
+    """The checked application. It answers every request at 127.0.0.1 of each node."""
 
     ANSWER = b"HTTP/1.0 200 OK\r\nContent-Length: 3\r\n\r\nOK\n"
 
@@ -197,9 +197,9 @@ class Web:
         self.selector = selectors.DefaultSelector()
         threading.Thread(target=self._serve, daemon=True).start()
 
-    def serve_at(self, wire: Wire, i: int) -> socket.socket:
+    def serve_at(self, wire: Wire, i: int, port: int = 80) -> socket.socket:
         with wire.within(i):
-            listener = socket.create_server(("127.0.0.1", 80), backlog=16)
+            listener = socket.create_server(("127.0.0.1", port), backlog=16)
         self.selector.register(listener, selectors.EVENT_READ, listener)
         return listener
 

@@ -21,6 +21,7 @@ mod machines;
 mod name_servers;
 mod one_file;
 mod package;
+mod pool;
 mod providers;
 mod recipes;
 mod reworded;

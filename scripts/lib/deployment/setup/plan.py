@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from .. import Failure, Options
+from .. import Failure, Options, pool
 from ..package import Package
 from ..ssh.cluster import Cluster, at_once, unreachable
 from ..ssh.server import Server
@@ -30,9 +30,18 @@ class Plan:
         cluster.check_skipped(set(self.former))
         self.reach([Entry(it["name"], it["address"], it["login"]) for it in former if not it["is_replaced"]], options)
 
+        members = [member for survey in surveys for member in survey.facts["members"]]
+        # The members of a pool that this deploy does not reach.
+        self.unlisted: list[str] = [member["name"] for member in pool.unlisted(cluster.wanted, members)]
+
         running = [gossip_keys(survey.files) for survey in self.surveys.values() if survey.is_running()]
         keys = gossip_keys(cluster.wanted.files[cluster.wanted.entries[0].name])
         self.rotation = Rotation.between(running, keys, is_complete=not cluster.skipped)
+        if self.rotation.keys and self.unlisted:
+            raise Failure(
+                f"this change of the gossip key would cut {', '.join(self.unlisted)} off. In a pool, change the key in "
+                "three steps, as install.md says. Nothing was changed."
+            )
         wanted = {name: with_keys(files, self.rotation.final) for name, files in wanted.items()}
 
         plan = self.ask("plan", wanted)

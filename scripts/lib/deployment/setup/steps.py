@@ -220,6 +220,8 @@ class Deployment:
     def omissions(self) -> list[str]:
         names = self.cluster.left_out()
         lines = [f"{names} left out. The next deploy without --skip brings all up to date."] if names else []
+        if (unlisted := ", ".join(self.plan.unlisted)) and self.steps():
+            lines.append(f'This changes only the servers in "nodes". Apply it with `picored install` on {unlisted}.')
         if self.rotation.keys and (retired := ", ".join(self.plan.kept_out)):
             lines.append(
                 f"With a new gossip key, nothing keeps the retired {retired} out: if it comes back, "
