@@ -75,15 +75,15 @@ impl Renewals {
         json::read(&json::text(&survey::survey_without_test(config, &find()))).unwrap_or_default()
     }
 
-    /// Tests the relay, and returns the result for the operator. It is `None` if this server shares no name.
-    pub fn test_relay(path: &Path) -> Option<String> {
-        let (config, _) = roster::load_staged(path).ok()?;
-        let faults = survey(&config, &find())?.faults;
+    /// Tests the relay, and returns the result for the operator. The error is a warning. It is `None` if this server shares no
+    /// name.
+    pub fn test_relay(config: &Config) -> Option<Result<String, String>> {
+        let faults = survey(config, &find())?.faults;
         let faults = Vec::from_iter(faults.iter().map(|fault| format!("{}: {}", fault.server, fault.text)));
 
         let heading =
             "certificates may fail to renew. See certificates.md for what each server needs at port 80.";
         let success = "Certificates can renew: every server passes the CA's request on to this one.";
-        Some(warning(heading, &faults).unwrap_or_else(|| success.into()))
+        Some(warning(heading, &faults).map_or_else(|| Ok(success.into()), Err))
     }
 }
