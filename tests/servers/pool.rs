@@ -48,14 +48,18 @@ www.example.com = /var/acme
 fn a_server_joins_and_leaves_without_a_command_on_the_others() {
     let Some(net) = stage(&[("third", THIRD)]) else { return };
     let [desk, fra1, par1, third] = ["desk", "fra1", "par1", "third"].map(|name| net.at(name));
-    let said = desk.run(&format!("cd; cp picored-x86_64 picored; chmod +x picored; ./picored -c {FILE} check-config 2>&1"));
+    let said = desk.run(&format!(
+        "cd; cp picored-x86_64 picored; chmod +x picored; ./picored -c {FILE} check-config 2>&1"
+    ));
     assert!(!said.contains("warning") && !said.contains("note"), "{said}");
     for server in [fra1, par1, third] {
         server.write("/etc/letsencrypt/renewal/www.example.com.conf", RENEWAL);
     }
     start_pool(&net);
 
-    let [copy, install] = block("sh").lines().collect::<Vec<_>>()[..] else { panic!("pool.md must have two commands") };
+    let [copy, install] = block("sh").lines().collect::<Vec<_>>()[..] else {
+        panic!("pool.md must have two commands")
+    };
     converse(desk, copy, &[]);
     let screen = converse(desk, install, &AGREE);
     assert_is_calm(&screen);
@@ -69,7 +73,8 @@ fn a_server_joins_and_leaves_without_a_command_on_the_others() {
     // Each relays the other's challenge.
     for (renewing, asked) in [(third, FRA1), (fra1, THIRD)] {
         let token = format!(".well-known/acme-challenge/for-{}", renewing.name);
-        renewing.run(&format!("mkdir -p /var/acme/.well-known/acme-challenge; echo proof >/var/acme/{token}"));
+        renewing
+            .run(&format!("mkdir -p /var/acme/.well-known/acme-challenge; echo proof >/var/acme/{token}"));
         assert_eq!(desk.run(&format!("curl -s -H 'Host: www.example.com' {asked}/{token}")), "proof\n");
     }
     third.run("touch /run/broken");
@@ -96,7 +101,8 @@ fn a_server_joins_and_leaves_without_a_command_on_the_others() {
 #[test]
 fn while_a_listed_server_is_off_only_a_reachable_server_with_the_same_site_joins() {
     let Some(net) = stage(&[("third", THIRD), ("fourth", FOURTH)]) else { return };
-    let [desk, fra1, par1, third, fourth] = ["desk", "fra1", "par1", "third", "fourth"].map(|name| net.at(name));
+    let [desk, fra1, par1, third, fourth] =
+        ["desk", "fra1", "par1", "third", "fourth"].map(|name| net.at(name));
     bring_folder(&net, &[THIRD, FOURTH]);
     is_refused(third, INSTALL, "no listed server answers");
     start_pool(&net);
@@ -133,7 +139,8 @@ fn while_a_listed_server_is_off_only_a_reachable_server_with_the_same_site_joins
 #[test]
 fn a_closed_list_becomes_a_pool_which_keeps_its_members_through_changes_and_releases() {
     let Some(net) = stage(&[("third", THIRD), ("fourth", FOURTH)]) else { return };
-    let [desk, fra1, par1, third, fourth] = ["desk", "fra1", "par1", "third", "fourth"].map(|name| net.at(name));
+    let [desk, fra1, par1, third, fourth] =
+        ["desk", "fra1", "par1", "third", "fourth"].map(|name| net.at(name));
     let deploy = |options: &str| {
         let (code, said) = desk.code(&format!("cd /srv/picored; scripts/deploy --yes {options} {FILE}"));
         println!("$ deploy {options}\n{said}");
@@ -194,7 +201,8 @@ fn a_server_behind_nat_and_a_cloned_one_join_under_names_of_their_own() {
     const ROUTER: &str = "192.0.2.7";
     let others = [("third", THIRD), ("clone", FOURTH), ("router", ROUTER), ("home", "10.0.0.2")];
     let Some(net) = stage(&others) else { return };
-    let [desk, fra1, third, clone, router, home] = ["desk", "fra1", "third", "clone", "router", "home"].map(|name| net.at(name));
+    let [desk, fra1, third, clone, router, home] =
+        ["desk", "fra1", "third", "clone", "router", "home"].map(|name| net.at(name));
     router.run(&format!(
         "set -e; ip address add 10.0.0.1 dev eth0; cd /proc/sys/net/ipv4; echo 1 >ip_forward; echo 0 | tee conf/*/send_redirects
          nft 'add table ip n; add chain ip n in {{ type nat hook prerouting priority -100; }}
@@ -228,7 +236,8 @@ fn a_server_behind_nat_and_a_cloned_one_join_under_names_of_their_own() {
 
 /// Servers with the site, and a laptop with the program and the folder of a pool.
 fn stage(others: &[(&str, &str)]) -> Option<Net> {
-    let hosts = others.iter().fold(PAIR.to_owned(), |hosts, (name, address)| format!("{hosts}\n{address} {name}"));
+    let hosts =
+        others.iter().fold(PAIR.to_owned(), |hosts, (name, address)| format!("{hosts}\n{address} {name}"));
     let net = site::with_bind(&hosts, "")?;
     for (name, address) in [("fra1", FRA1), ("par1", PAR1)].iter().chain(others) {
         let server = net.at(name);
@@ -295,7 +304,8 @@ fn name_of(server: &Machine) -> String {
 
 /// The server whose application answers a visitor at this address.
 fn served_by(desk: &Machine, address: &str) -> Option<String> {
-    let request = format!("--cacert ~/ca.pem --resolve www.example.com:443:{address} https://www.example.com/");
+    let request =
+        format!("--cacert ~/ca.pem --resolve www.example.com:443:{address} https://www.example.com/");
     let (_, answer) = desk.code(&format!("curl -si {request}"));
     answer.lines().find_map(|line| line.strip_prefix("Served-By: ")).map(String::from)
 }

@@ -7,9 +7,10 @@ use std::time::Instant;
 use serde::de::DeserializeOwned;
 
 use super::facts::CONFIG;
+use crate::check::AppState;
 use crate::control::{Member, Members, Request, Status};
 use crate::membership::State;
-use crate::tools::client;
+use crate::tools::{client, roster};
 
 /// The pause between two attempts of [`retry`].
 const PAUSE: Duration = Duration::from_millis(500);
@@ -33,6 +34,23 @@ pub fn peers() -> Vec<Member> {
     let mut members = members();
     members.retain(|member| !member.is_self && member.version.is_some() && member.state != State::Left);
     members
+}
+
+/// The other servers of a pool that are off, or whose sites are down. Some always are, so the tests after a set-up leave them
+/// out. The list is empty for a closed cluster.
+pub fn down_in_pool() -> Vec<String> {
+    let (Ok((config, _)), Some(status)) = (roster::load(CONFIG.as_ref()), status()) else {
+        return Vec::new();
+    };
+    if !config.agent.safety.is_pool {
+        return Vec::new();
+    }
+
+    let instances = status.apps.iter().flat_map(|app| &app.instances);
+    let working =
+        Vec::from_iter(instances.filter(|one| one.member == State::Alive && one.state != AppState::Down));
+    let names = config.servers.iter().map(|server| server.name.to_string());
+    names.filter(|name| *name != status.node && working.iter().all(|one| one.node != *name)).collect()
 }
 
 /// Repeats `attempt` until it succeeds. Returns the last error once `time` has passed.

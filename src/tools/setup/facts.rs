@@ -159,6 +159,11 @@ pub fn settings_in(files: &Files) -> Value {
     files.get(CONFIG).and_then(|text| json::read(text).ok()).filter(Value::is_object).unwrap_or_default()
 }
 
+/// Whether the configuration is that of a pool's member that `nodes` does not list.
+pub fn is_unlisted(config: &Config) -> bool {
+    config.servers.iter().any(|server| *server.name == *config.agent.membership.node && !server.is_listed)
+}
+
 pub fn is_running(member: &Member) -> bool {
     member.state.known().is_some_and(State::is_running)
 }

@@ -41,10 +41,12 @@ objects! {
 
 /// Tests the sites of the plan that is in effect. Without one, the report has no sites.
 pub fn test(HandOverTest { node, advice, must_reload, awaits_peer }: HandOverTest) -> HandOverReport {
-    let Ok(Some(plan)) = HandOverPlan::read(CONFIG.as_ref()) else {
+    let Ok(Some(mut plan)) = HandOverPlan::read(CONFIG.as_ref()) else {
         return HandOverReport { node, sites: Vec::new(), advice };
     };
     wait_for_standby_marks(&plan);
+    // The daemon tests all peers, so its result may then differ.
+    let skips_peer = skip_peers_that_are_down(&mut plan);
 
     let began = Instant::now();
     let mut report = HandOverReport::test(node, &plan, advice);
@@ -56,11 +58,38 @@ pub fn test(HandOverTest { node, advice, must_reload, awaits_peer }: HandOverTes
     // agrees with the report already.
     if must_reload || had_worked || is_used || ask_daemon(&report).is_err() {
         daemon::ask::<IgnoredAny>(&Request::Reload);
-        if !awaits_peer && let Err(apps) = daemon::retry(patience, || ask_daemon(&report)) {
+        if !awaits_peer
+            && !skips_peer
+            && let Err(apps) = daemon::retry(patience, || ask_daemon(&report))
+        {
             report.note_disputes(&apps);
         }
     }
     report
+}
+
+/// Tests the sites without involving the daemon, and returns whether one that has picored's line has a fault.
+pub fn has_fault() -> bool {
+    let Ok(Some(mut plan)) = HandOverPlan::read(CONFIG.as_ref()) else { return false };
+    skip_peers_that_are_down(&mut plan);
+
+    let report = HandOverReport::test(plan.node.clone(), &plan, OperatorAdvice::default());
+    report.sites.iter().any(|site| matches!(site.protection, Protection::Broken | Protection::Partly))
+}
+
+/// Takes the servers of a pool that are down out of each site that has another peer. Returns whether there were any.
+fn skip_peers_that_are_down(plan: &mut HandOverPlan) -> bool {
+    let down = daemon::down_in_pool();
+    let mut has_skipped = false;
+    for site in &mut plan.sites {
+        let mut working = site.peers.clone();
+        working.retain(|&position| plan.peers.get(position).is_some_and(|peer| !down.contains(&peer.node)));
+        if !working.is_empty() && working != site.peers {
+            site.peers = working;
+            has_skipped = true;
+        }
+    }
+    has_skipped
 }
 
 /// Waits until [`has_role`] is true for all sites, or for [`SETTLE_TIME_MAX`].

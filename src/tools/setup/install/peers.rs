@@ -9,10 +9,14 @@ use crate::config::Config;
 use crate::control::Member;
 use crate::tags::Name;
 use crate::tools::setup::daemon;
-use crate::tools::setup::facts::is_running;
+use crate::tools::setup::facts::{is_running, is_unlisted};
 
-/// The file's other servers that are not members of the cluster.
+/// The file's other servers that are not members of the cluster. An unlisted member of a pool waits for none of them, because
+/// it never hears of one that was off when it joined.
 pub fn absent(config: &Config) -> Vec<String> {
+    if is_unlisted(config) {
+        return Vec::new();
+    }
     let peers = daemon::peers();
     let others = config.servers.iter().map(|entry| entry.name.to_string());
     let others = others.filter(|name| **name != *config.agent.membership.node);

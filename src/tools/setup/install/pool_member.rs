@@ -9,8 +9,10 @@ use crate::config::{Config, address};
 use crate::driver::net::advertise;
 use crate::encoding::hash::Fnv;
 use crate::encoding::json;
+use crate::text::alike;
+use crate::tools::setup::facts::is_unlisted;
 use crate::tools::setup::init::nodes;
-use crate::tools::setup::plan::json_edit::with_member;
+use crate::tools::setup::plan::json_edit::{member, with_member, without_member};
 use crate::view::is_private;
 
 /// The longest part of the host name that goes into a new member's name.
@@ -44,7 +46,7 @@ impl PoolMember {
         Ok((!identity::is_listed(config, &member.name)).then_some(member))
     }
 
-    /// The configuration `text` with this server's name and addresses, in place of those of the server that it came from.
+    /// The configuration `text` with this server's name and addresses.
     pub fn add_to(&self, text: &str) -> String {
         let text = with_member(text.trim_start_matches('\u{feff}'), "publish", &json::text(&self.publish));
         with_member(&text, "node", &json::text(&self.name))
@@ -89,6 +91,36 @@ impl PoolMember {
         let hash = Fnv::start().write(publish[0].as_bytes()).hash() >> 8;
         Ok(Self { name: format!("{host_name}-{hash:06x}"), publish })
     }
+}
+
+/// The configuration `text` without the name and the addresses of the member that it was copied from, if any.
+pub fn shared_text(text: &str) -> String {
+    let has_own_settings = member(text, "node").is_some() && member(text, "publish").is_some();
+    if member(text, "pool") != Some("true") || !has_own_settings {
+        return text.into();
+    }
+    without_member(&without_member(text, "node"), "publish")
+}
+
+/// Tells the operator of an unlisted server which sites it cannot serve. Fails if a new server would serve none.
+pub fn name_sites_with_primary(config: &Config, is_new: bool) -> Result<(), String> {
+    let unserved = config.agent.apps.iter().filter(|app| !app.check.is_served());
+    let names = Vec::from_iter(unserved.map(|app| app.check.name.to_string()));
+    if !is_unlisted(config) || names.is_empty() {
+        return Ok(());
+    }
+
+    let text = match &names[..] {
+        [name] => format!("{name} has a primary, so only the servers in \"nodes\" can serve it"),
+        _ => {
+            format!("{} have a primary, so only the servers in \"nodes\" can serve them", alike::few(&names))
+        }
+    };
+    if is_new && names.len() == config.agent.apps.len() {
+        return Err(format!("{text}. To make this server a standby, add it to \"nodes\"; see servers.md"));
+    }
+    terminal::say(&format!("Note: {text}."));
+    Ok(())
 }
 
 /// The addresses of this machine's default routes, in the families that the listed servers publish. `None` behind NAT.

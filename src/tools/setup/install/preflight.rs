@@ -68,6 +68,29 @@ impl Findings {
         }
     }
 
+    /// An unlisted member of a pool finds the others through any listed server. So the notes about those that are off become
+    /// one short note. If all are off, a server that `is_new` could not join, which is a failure.
+    pub fn require_one_listed_server(&mut self, is_new: bool) {
+        if self.running_peers().is_empty() {
+            if is_new {
+                let text = "no listed server answers, so this one cannot join the pool";
+                let advice = "Install or start picored on a server in \"nodes\" first.";
+                self.0.push(DoctorFinding::new(DoctorVerdict::Fail, Test::Port, "", text, advice));
+            }
+            return;
+        }
+
+        let silent = self.0.iter().filter(|one| one.test == Test::Port && one.verdict == DoctorVerdict::Note);
+        let silent =
+            Vec::from_iter(silent.map(|finding| finding.name.clone()).filter(|name| !name.is_empty()));
+        let is_probe = |finding: &DoctorFinding| finding.test == Test::Port || finding.test == Test::Verify;
+        self.0.retain(|finding| !is_probe(finding) || !silent.contains(&finding.name));
+        for name in silent {
+            let text = format!("{name} does not answer, but one listed server is enough");
+            self.0.push(DoctorFinding::new(DoctorVerdict::Note, Test::Port, "", &text, ""));
+        }
+    }
+
     /// The names of the other servers whose gossip port has answered, which shows that picored runs there.
     pub fn running_peers(&self) -> Vec<String> {
         let answered = self

@@ -11,6 +11,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
 use super::history::History;
+use super::pool_member;
 use super::shell::Shell;
 use super::terminal::say;
 use super::wanted::Wanted;
@@ -79,6 +80,7 @@ pub fn protect() {
 /// Fills [`EXPORT`] with the configuration and the secrets that are in use here, and returns the folder's name.
 pub fn export(shell: &mut Shell, wanted: &Wanted) -> Result<&'static str, String> {
     let mut contents = wanted.files.clone();
+    contents.insert(CONFIG.into(), pool_member::shared_text(&wanted.files[CONFIG]));
     // `wanted.files` lacks the installed secrets that this install has not replaced.
     for path in &wanted.kept_secrets {
         contents.insert(path.clone(), files::read_secret(path)?);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::identity;
-use super::pool_member::PoolMember;
+use super::pool_member::{self, PoolMember};
 use super::server::LocalServer;
 use crate::config::{Config, ReadSecret};
 use crate::driver::disk::files::{self, LoadError, LoadErrorKind};
@@ -34,7 +34,7 @@ impl Wanted {
     /// Reads the configuration at `path` with its secrets. `chosen` is this server's name, if the operator has given
     /// one.
     pub fn read(path: &Path, server: &LocalServer, chosen: Option<&str>) -> Result<Self, String> {
-        let mut text = read_text(path)?;
+        let mut text = pool_member::shared_text(&read_text(path)?);
         // The file is parsed twice, because the secrets depend on this server's name. The first parse uses made-up
         // secrets, and only serves to find that name among the listed servers.
         let host_name = &server.facts.host_name;

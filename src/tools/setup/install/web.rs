@@ -1,14 +1,28 @@
 //! Keeps the files that this server's web server includes current, and tests them.
 
+use core::time::Duration;
+use std::time::Instant;
+
 use super::shell::{Shell, command_line};
 use super::terminal::{self, say};
 use crate::config::Config;
 use crate::encoding::json;
 use crate::tools::host::file::Files;
+use crate::tools::roster;
+use crate::tools::setup::daemon;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::hand_over::{self, HandOverTest};
 use crate::tools::visit::RELOAD_TIME;
-use crate::tools::web::{AppliedUpdate, HandOverPlan, OperatorAdvice, Renewals, WebSurvey, WebUpdate};
+use crate::tools::web::{
+    AppliedUpdate, HandOverPlan, OperatorAdvice, Renewals, WebServers, WebSurvey, WebUpdate,
+};
+
+/// How long the other servers of a pool may take to add a new one to their files. They pause between two updates, for 10 s
+/// and a second for each server.
+const POOL_PATIENCE: Duration = Duration::from_secs(40);
+const POOL_PATIENCE_PER_SERVER: Duration = Duration::from_secs(1);
+/// The pause between two tests during that wait.
+const POOL_PAUSE: Duration = Duration::from_secs(2);
 
 /// The web server's files as `install` wants them.
 pub struct WebFiles {
@@ -80,6 +94,32 @@ impl WebFiles {
         self.renewals.is_needed && !self.renewals.renewals.is_empty()
     }
 
+    /// Waits until the other servers of a pool of this size have added this one to their web servers' files. A fault with
+    /// another cause outlasts the wait, and [`Self::report`] shows it.
+    pub fn wait_for_pool(&self, size: usize) {
+        let Some(plan) = self.sites() else { return };
+        let has_line = !WebServers::find(plan.addr()).users_of_picored().is_empty();
+        if !has_line {
+            return;
+        }
+
+        say("Waiting for the other servers to update their web servers.");
+        let deadline = Instant::now() + POOL_PATIENCE + POOL_PATIENCE_PER_SERVER * size as u32;
+        while Instant::now() < deadline && (hand_over::has_fault() || self.has_relay_fault()) {
+            std::thread::sleep(POOL_PAUSE);
+        }
+        // The daemon's last test may have been too early, and its status is shown next.
+        hand_over::test(HandOverTest {
+            node: plan.node.clone(),
+            must_reload: true,
+            ..HandOverTest::default()
+        });
+    }
+
+    fn has_relay_fault(&self) -> bool {
+        self.renews() && test_relay().is_some_and(|result| result.is_err())
+    }
+
     /// Tests the hand-over and the relay with real requests, and says what is left to do. `awaits_peer` is set while
     /// another server has yet to be set up. Both tests must fail then, so their faults are not reported.
     pub fn report(&self, awaits_peer: bool) {
@@ -99,11 +139,19 @@ impl WebFiles {
         if self.renews()
             && !report.asks_for_line()
             && !awaits_peer
-            && let Some(result) = Renewals::test_relay(CONFIG.as_ref())
+            && let Some(Ok(result) | Err(result)) = test_relay()
         {
             say(&result);
         }
     }
+}
+
+/// Tests the relay, except at the servers of a pool that are down.
+fn test_relay() -> Option<Result<String, String>> {
+    let (mut config, _) = roster::load_staged(CONFIG.as_ref()).ok()?;
+    let down = daemon::down_in_pool();
+    config.servers.retain(|server| !down.iter().any(|name| **name == *server.name));
+    Renewals::test_relay(&config)
 }
 
 /// Prints the notes of `__setup web-apply`, and returns its failure. Its reply is the last line of the shell's `output`.

@@ -38,7 +38,12 @@ pub fn find(
         request,
         former,
         staying_names: names::managed(new),
-        gone_addresses: gone_addresses(request, old, &staying_addresses, former),
+        // A server that leaves `nodes` stays a member of a pool.
+        gone_addresses: if new.agent.safety.is_pool {
+            BTreeSet::new()
+        } else {
+            gone_addresses(request, old, &staying_addresses, former)
+        },
         staying_addresses,
         planned_names: Vec::new(),
         lines: Vec::new(),

@@ -31,6 +31,24 @@ pub fn with_member(object: &str, key: &str, value: &str) -> String {
     object.replacen('{', &format!("{{ {}: {value}{comma}", json::text(&key)), 1)
 }
 
+/// Removes a member, and so undoes [`with_member`] for a new key.
+pub fn without_member(object: &str, key: &str) -> String {
+    let Some(value) = member(object, key) else { return object.into() };
+    let end = end_in(object, value);
+    let ends = members(object).into_values().map(|other| end_in(object, other.get()));
+
+    if let Some(previous_end) = ends.filter(|&other| other < end).max() {
+        return [&object[..previous_end], &object[end..]].concat();
+    }
+    let (before, after) = (object.split_inclusive('{').next().unwrap_or_default(), &object[end..]);
+    [before, after.trim_start().strip_prefix(',').unwrap_or(after)].concat()
+}
+
+/// The offset at which `slice`, a part of `object`, ends.
+fn end_in(object: &str, slice: &str) -> usize {
+    slice.as_ptr().addr() - object.as_ptr().addr() + slice.len()
+}
+
 /// Adds a key at the end of an object that has others.
 pub fn with_last_member(object: &str, key: &str, value: &str) -> String {
     // The position right after the last member's value.
@@ -52,5 +70,13 @@ mod tests {
         assert_eq!(with_member(text, "node", "1"), text.replace("\"b\"", "1"));
         assert_eq!(keys(&with_last_member(&with_member(text, "x", "1"), "a", "2")), ["x", "z", "node", "a"]);
         assert_eq!(with_member("{}", "a", "1"), "{ \"a\": 1}");
+    }
+
+    #[test]
+    fn a_member_is_removed_from_any_place() {
+        let text = "{\n \"a\": 1,\n \"b\": { \"x\": 2 }\n}";
+        assert_eq!(without_member(&with_member(text, "x", "[3]"), "x"), text);
+        assert_eq!(without_member(text, "b"), "{\n \"a\": 1\n}");
+        assert_eq!(without_member(&without_member(text, "a"), "b"), "{\n}");
     }
 }

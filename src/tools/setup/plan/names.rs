@@ -91,7 +91,9 @@ fn servers_of(config: &Config, app: &str) -> String {
     };
 
     let addresses = addresses(config, Some(app));
-    if !addresses.is_empty() {
+    if config.agent.safety.is_pool {
+        text += " of the pool";
+    } else if !addresses.is_empty() {
         text += &format!(" among {}", listed(&addresses));
     }
     text

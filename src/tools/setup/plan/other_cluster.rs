@@ -57,6 +57,10 @@ fn refuse_other_sites(server: &Surveyed, nodes: &Value) -> Result<(), String> {
     let peers = facts.members.iter().filter(|member| member.version.is_some() && member.state != State::Left);
     // The server's peers, from its member list and its installed file, that the new file lacks.
     let mut missing = BTreeSet::from_iter(peers.map(|member| member.name.clone()));
+    if installed["pool"] == true {
+        // No file lists all members of a pool.
+        missing.clear();
+    }
     missing.extend(members(&installed["nodes"]).map(|(name, _)| name.to_owned()));
     missing.retain(|name| nodes[name].is_null() && !facts.is_called(name));
 

@@ -11,7 +11,7 @@ use super::{alerts, changes, program};
 use crate::config::Config;
 use crate::encoding::json::{members, objects};
 use crate::tools::host::file::Files;
-use crate::tools::setup::facts::{CONFIG, Facts, LastRun, predates, settings_in};
+use crate::tools::setup::facts::{CONFIG, Facts, LastRun, is_unlisted, predates, settings_in};
 
 objects! {
     /// What a set-up has to do on one server.
@@ -144,6 +144,10 @@ fn has_outside_off(settings: &Value) -> bool {
 /// The apps that the server does not serve yet. What it serves now is taken from the running daemon if there is one,
 /// because the operator may have edited the installed file since the daemon read it.
 fn new_apps(facts: &Facts, old: Option<&Config>, new: &Config) -> Vec<String> {
+    // The clone of a pool member's disk is a new server, and may have an old version of the sites.
+    if is_unlisted(new) && !facts.is_called(&new.agent.membership.node) {
+        return served(new);
+    }
     let known = match &facts.status {
         Some(status) => {
             let apps =

@@ -8,9 +8,11 @@ use super::Install;
 use super::prepare::plan_request;
 use crate::text::alike;
 use crate::tools::setup::apply::{self, StepReport};
+use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::install::next_servers::{NextServers, Origin};
 use crate::tools::setup::install::preflight::Findings;
 use crate::tools::setup::install::terminal::say;
+use crate::tools::setup::install::web::WebFiles;
 use crate::tools::setup::install::{outcome, peers, setup_folder};
 use crate::tools::setup::plan::{self, PlanOptions};
 use crate::tools::setup::verify::Expected;
@@ -24,6 +26,10 @@ impl Install<'_> {
         let authorized = apply::authorize_copy(&self.work).and_then(print_report);
         let joined = outcome::wait_to_join(&findings.running_peers());
         self.forget_former_servers_again()?;
+        let joins_pool = self.joins_pool(findings);
+        if joins_pool {
+            self.add_unlisted_members()?;
+        }
 
         // A new server takes the number of the sites' last release, so that it does not count as an old copy.
         apply::number_release(&self.work);
@@ -36,7 +42,8 @@ impl Install<'_> {
         // DNS can be waited for only once all servers have joined.
         let next = self.next_servers();
         let have_all_joined = next.absent.is_empty();
-        let published = if have_all_joined { self.wait_until_published(&next, has_data) } else { Ok(()) };
+        let published =
+            if have_all_joined { self.wait_until_published(&next, has_data, joins_pool) } else { Ok(()) };
         // Test the hand-over and the relay. The argument says that a peer is missing, so that failures are expected.
         self.web.report(!have_all_joined);
         if !next.is_empty() {
@@ -52,6 +59,14 @@ impl Install<'_> {
         let request = plan_request(&mut self.server, &self.wanted, PlanOptions::default())?;
         outcome::forget(&mut self.server, &plan::members::former(&request)?);
         Ok(())
+    }
+
+    /// Completes the list of servers from the daemon that has just joined a pool, and makes the web server's files again.
+    fn add_unlisted_members(&mut self) -> Result<(), String> {
+        self.wanted.adopt(&self.work.files)?;
+        let may_ask_operator = false;
+        self.web = WebFiles::plan(&self.wanted.config, CONFIG, may_ask_operator)?;
+        if self.web.update.paths.is_empty() { Ok(()) } else { self.web.write(&mut self.server.shell) }
     }
 
     /// Finds the servers that still need this file.
@@ -71,13 +86,21 @@ impl Install<'_> {
 
     /// Waits until a peer has reached this server, if it is new. If all servers have the same file, and this one has its
     /// data, it also waits for DNS.
-    fn wait_until_published(&mut self, next: &NextServers, has_data: bool) -> Result<(), String> {
+    fn wait_until_published(
+        &mut self,
+        next: &NextServers,
+        has_data: bool,
+        joins_pool: bool,
+    ) -> Result<(), String> {
         // Tell the operator about members that the file does not list.
         peers::note_unlisted(&self.wanted.config);
         let mut result = outcome::wait_for_admission();
         if result.is_ok() && next.behind.is_empty() && has_data {
             let expected = self.expected();
             result = outcome::wait_for_dns(&mut self.server, &expected);
+        }
+        if result.is_ok() && joins_pool {
+            self.web.wait_for_pool(self.wanted.config.servers.len());
         }
         outcome::show_status();
         result

@@ -15,6 +15,7 @@ mod testing;
 
 use std::path::PathBuf;
 
+use super::preflight::Findings;
 use super::server::LocalServer;
 use super::sources::Sources;
 use super::terminal::{self, say};
@@ -73,6 +74,8 @@ struct Install<'a> {
     plan: Plan,
     /// This server's part of the plan.
     work: Work,
+    /// Whether picored was not installed under this name before. That includes a clone of another server's disk.
+    is_new: bool,
     /// Whether this install changes a setting or a secret of a running server. The other servers may then need the change
     /// too, even if their tags show no difference.
     changes_running_server: bool,
@@ -99,6 +102,11 @@ pub fn run(options: &InstallOptions, sources: Sources) -> Result<(), Stop> {
 }
 
 impl Install<'_> {
+    /// Whether this server is new in a pool that is running. It knows only the listed servers until it has joined them.
+    fn joins_pool(&self, findings: &Findings) -> bool {
+        self.is_new && self.wanted.config.agent.safety.is_pool && !findings.running_peers().is_empty()
+    }
+
     fn confirm(&self, question: &str) -> Result<(), String> {
         if self.options.is_confirmed { Ok(()) } else { terminal::confirm(question) }
     }

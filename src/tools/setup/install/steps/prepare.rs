@@ -12,7 +12,7 @@ use crate::tools::setup::install::sources::Sources;
 use crate::tools::setup::install::terminal::say;
 use crate::tools::setup::install::wanted::Wanted;
 use crate::tools::setup::install::web::WebFiles;
-use crate::tools::setup::install::{peers, questions, setup_folder};
+use crate::tools::setup::install::{peers, pool_member, questions, setup_folder};
 use crate::tools::setup::plan::work::Work;
 use crate::tools::setup::plan::{self, Plan, PlanOptions, PlanRequest, Surveyed, program};
 
@@ -42,6 +42,8 @@ impl<'a> Install<'a> {
             make_plan(&mut server, &wanted, plan_options).map_err(|why| fault_message(&path, &why))?;
         // The plan may have added settings to the operator's file, such as this server's name.
         wanted.adopt(&work.files)?;
+        let is_new = !server.facts.files.contains_key(CONFIG) || !server.facts.is_called(&wanted.node);
+        pool_member::name_sites_with_primary(&wanted.config, is_new)?;
         if !options.goes_back {
             refuse_old_file(&wanted, &server)?;
         }
@@ -55,7 +57,7 @@ impl<'a> Install<'a> {
         say(&format!("Testing {} as {}.", path.display(), wanted.config.agent.membership.node));
         server.stage_for_tests(wanted.files.clone())?;
         let web = WebFiles::plan(&wanted.config, &format!("{CONFIG}.new"), options.is_interactive())?;
-        Ok(Self { options, server, wanted, web, plan, work, changes_running_server, differed_before })
+        Ok(Self { options, server, wanted, web, plan, work, is_new, changes_running_server, differed_before })
     }
 }
 

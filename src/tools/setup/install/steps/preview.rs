@@ -1,6 +1,7 @@
 //! The third step of `install`: prints what would change, before the operator is asked to go live.
 
 use super::Install;
+use crate::text::alike;
 use crate::tools::setup::install::preflight::Findings;
 use crate::tools::setup::install::terminal::say;
 use crate::tools::setup::records;
@@ -13,16 +14,22 @@ impl Install<'_> {
         for line in &self.plan.sites {
             say(&format!("  {line}"));
         }
-        // The findings that name an app are the handlers' dry runs, which say what would change in DNS.
-        for finding in findings.0.iter().filter(|finding| !finding.app.is_empty()) {
-            say(&format!("  {} {}", finding.name, finding.text));
+        if self.joins_pool(findings) {
+            // The dry runs did not know the unlisted members, so their changes of DNS are not the real ones.
+            say(&format!("  join the pool of {}", alike::few(&findings.running_peers())));
+        } else {
+            // The findings that name an app are the handlers' dry runs, which say what would change in DNS.
+            for finding in findings.0.iter().filter(|finding| !finding.app.is_empty()) {
+                say(&format!("  {} {}", finding.name, finding.text));
+            }
         }
         for step in self.steps() {
             say(&format!("  {step}"));
         }
 
         let is_new_cluster = self.server.facts.status.is_none() && findings.running_peers().is_empty();
-        if is_new_cluster && self.wanted.config.servers.len() > 1 {
+        let config = &self.wanted.config;
+        if is_new_cluster && config.servers.len() > 1 && !config.agent.safety.is_pool {
             say(
                 "A new cluster changes DNS only once all servers have joined, and adds only those whose site works.",
             );

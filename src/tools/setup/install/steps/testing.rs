@@ -6,7 +6,7 @@
 use super::source_file::fault_message;
 use super::{Install, Stop};
 use crate::tools::setup::doctor::Test;
-use crate::tools::setup::facts::CONFIG;
+use crate::tools::setup::facts::{CONFIG, is_unlisted};
 use crate::tools::setup::install::preflight::Findings;
 use crate::tools::setup::install::questions::CERTIFICATE_ADVICE;
 use crate::tools::setup::install::terminal::say;
@@ -28,6 +28,9 @@ impl Install<'_> {
         // A new address that does not seem to lead here becomes a failure, unless `--node` confirms which server this is.
         if self.options.node.is_none() && self.has_new_address() {
             findings.distrust_address();
+        }
+        if is_unlisted(&self.wanted.config) {
+            findings.require_one_listed_server(self.is_new);
         }
         let findings = self.judge_admission(findings)?;
         findings.show();

@@ -4,10 +4,12 @@
 //! other server's name. If fra1 and par1 reach each other, but neither reaches the new lon1, the set-up fails. If no server
 //! reaches any other, the firewalls may admit only a CDN, and the operator just gets a note.
 
+use core::net::IpAddr;
 use std::collections::BTreeSet;
 
 use super::Tested;
 use crate::tools::setup::doctor::{DoctorFinding, DoctorVerdict, Test};
+use crate::tools::visit::Grade;
 
 /// The advice for a new server whose web port is closed.
 const OPEN_IT: &str = "Visitors would fail there. Open that port in the server's firewall, and in its provider's. If the \
@@ -46,10 +48,18 @@ fn probes(server: &Tested) -> impl Iterator<Item = &DoctorFinding> {
 /// firewalls may then admit only a CDN, so no probe would ever succeed.
 fn must_await_probe(server: &Tested, all: &[Tested]) -> bool {
     let joins_live_site = server.visits.iter().any(|visit| !visit.live.is_empty());
-    let reaches_another = probes(server).any(|probe| probe.verdict == DoctorVerdict::Ok);
+    let reaches_another =
+        probes(server).any(|probe| probe.verdict == DoctorVerdict::Ok) || has_reached_unlisted(server);
     let was_probed = all.iter().flat_map(probes).any(|probe| probe.name == server.name);
     // `must_answer` is set for a new server whose web port must be reached before it is published.
     server.must_answer && joins_live_site && reaches_another && !was_probed
+}
+
+/// Whether the server has got the home page from an unlisted member of a pool. Such a member is named by its address,
+/// and is not probed.
+fn has_reached_unlisted(server: &Tested) -> bool {
+    let mut live = server.visits.iter().flat_map(|visit| &visit.live);
+    live.any(|(name, page)| name.parse::<IpAddr>().is_ok() && page.grade != Grade::Error)
 }
 
 /// Whether the only server of this set-up is about to be published, and knows no other server that could test its port.
