@@ -181,6 +181,8 @@ class Server:
                     self._command(script), stdin=terminal, stdout=screen, stderr=screen, timeout=INSTALL_SECS_MAX
                 )
             return done.returncode == 0
+        except subprocess.TimeoutExpired:
+            return False
         finally:
             os.close(keyboard)
             os.close(terminal)

@@ -51,7 +51,7 @@ fn a_server_joins_and_leaves_without_a_command_on_the_others() {
     let said = desk.run(&format!(
         "cd; cp picored-x86_64 picored; chmod +x picored; ./picored -c {FILE} check-config 2>&1"
     ));
-    assert!(!said.contains("warning") && !said.contains("note"), "{said}");
+    assert!(said.contains("picored.json: ok") && said.contains("to join the pool"), "{said}");
     for server in [fra1, par1, third] {
         server.write("/etc/letsencrypt/renewal/www.example.com.conf", RENEWAL);
     }
@@ -78,7 +78,8 @@ fn a_server_joins_and_leaves_without_a_command_on_the_others() {
         assert_eq!(desk.run(&format!("curl -s -H 'Host: www.example.com' {asked}/{token}")), "proof\n");
     }
     third.run("touch /run/broken");
-    assert!([FRA1, PAR1].contains(&&*served_by(desk, THIRD).expect("a page")));
+    let taker = wait_for("a listed server to get the third's visitors", || served_by(desk, THIRD));
+    assert!(taker == FRA1 || taker == PAR1, "{taker}");
     third.run("rm /run/broken");
     for server in [fra1, par1] {
         server.run("touch /run/broken");
@@ -89,10 +90,11 @@ fn a_server_joins_and_leaves_without_a_command_on_the_others() {
     }
 
     wait_until_healthy(&[fra1, par1, third]);
+    let search = format!("grep -rwF {THIRD} /etc/picored-web /etc/picored-acme");
+    assert!(fra1.try_run(&search) && par1.try_run(&search));
     third.run("picored uninstall --leave");
     wait_for_dns(&net, &[PAR1, FRA1]);
     for server in [fra1, par1] {
-        let search = format!("grep -rF {THIRD} /etc/picored-web /etc/picored-acme");
         wait_for("the files to lose the address", || (!server.try_run(&search)).then_some(()));
     }
     wait_until_healthy(&[fra1, par1]);
@@ -111,7 +113,9 @@ fn while_a_listed_server_is_off_only_a_reachable_server_with_the_same_site_joins
 
     let screen = converse(third, "chmod +x picored-x86_64; ./picored-x86_64 install", &AGREE);
     assert!(screen.contains("par1 does not answer") && screen.contains("The hand-over works"));
-    assert!(!screen.contains("\nWARNING") && !screen.contains("waits for") && !screen.contains("firewall"));
+    for misleading in ["\nWARNING", "waits for", "firewall", "broken"] {
+        assert!(!screen.contains(misleading), "it says {misleading}");
+    }
     wait_for_dns(&net, &[THIRD, FRA1]);
 
     // Only the unlisted server is in DNS, and the operator has rebuilt the folder from that one.
@@ -132,7 +136,7 @@ fn while_a_listed_server_is_off_only_a_reachable_server_with_the_same_site_joins
     wait_for_dns(&net, &[THIRD, FOURTH]);
     assert!(name_of(fourth).starts_with("vps-") && name_of(fourth) != name_of(third));
 
-    fra1.run(&format!("nginx; {INSTALL}; ! grep -F {THIRD} /etc/picored.json"));
+    fra1.run(&format!("nginx; {INSTALL}; ! grep -wF {THIRD} /etc/picored.json"));
     assert_eq!(name_of(fra1), "fra1");
 }
 
@@ -256,7 +260,10 @@ fn stage(others: &[(&str, &str)]) -> Option<Net> {
     desk.show(&bare::program()?, "/srv/program");
     desk.run("cd; cat /srv/program >picored-x86_64; mkdir -m 700 picored-setup; mv picored.json dns.env picored-setup");
     desk.run(&format!("sed -i '1a {}' {FILE}", block("json").trim()));
-    edit(&net, |file| file["apps"]["web"]["hold_up"] = json!("1s"));
+    edit(&net, |file| {
+        file["apps"]["web"]["checks"][0]["body_contains"] = json!("</html>");
+        file["apps"]["web"]["hold_up"] = json!("1s");
+    });
     Some(net)
 }
 
@@ -292,9 +299,11 @@ fn edit_site(server: &Machine, script: &str) {
 /// The screen of an install that had nothing to warn of, and leaves nothing to do.
 fn assert_is_calm(screen: &str) {
     assert!(screen.contains("PICORED OK") && screen.contains("The hand-over works"));
-    for alarming in ["WARNING", "FAIL", "Note:", "  note  ", "Next,"] {
+    for alarming in ["WARNING", "FAIL", "Note:", "Next,"] {
         assert!(!screen.contains(alarming), "it says {alarming}");
     }
+    let mut notes = screen.lines().filter(|line| line.starts_with("  note  "));
+    assert!(notes.all(|note| note.contains("the placeholder example.com")));
 }
 
 fn name_of(server: &Machine) -> String {

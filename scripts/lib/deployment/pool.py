@@ -35,8 +35,8 @@ def add_members(cluster: Cluster) -> None:
     """Logs in to the running members too, so that a release or a removal reaches the whole pool."""
     if not is_pool(cluster.wanted):
         return
-    lists = at_once(lambda server: server.ask("members").get("members", []), cluster.servers)
-    members = unlisted(cluster.wanted, [member for members in lists for member in members])
+    replies: list[Any] = at_once(lambda server: server.ask("members"), cluster.servers)
+    members = unlisted(cluster.wanted, [member for reply in replies for member in reply.get("members", [])])
 
     # The user is that of the first server.
     user = cluster.servers[0].entry.login.rpartition("@")[0]

@@ -45,7 +45,6 @@ pub fn test(HandOverTest { node, advice, must_reload, awaits_peer }: HandOverTes
         return HandOverReport { node, sites: Vec::new(), advice };
     };
     wait_for_standby_marks(&plan);
-    // The daemon tests all peers, so its result may then differ.
     let skips_peer = skip_peers_that_are_down(&mut plan);
 
     let began = Instant::now();
@@ -58,10 +57,8 @@ pub fn test(HandOverTest { node, advice, must_reload, awaits_peer }: HandOverTes
     // agrees with the report already.
     if must_reload || had_worked || is_used || ask_daemon(&report).is_err() {
         daemon::ask::<IgnoredAny>(&Request::Reload);
-        if !awaits_peer
-            && !skips_peer
-            && let Err(apps) = daemon::retry(patience, || ask_daemon(&report))
-        {
+        let agrees = || if skips_peer { ask_daemon_if_it_works(&report) } else { ask_daemon(&report) };
+        if !awaits_peer && let Err(apps) = daemon::retry(patience, agrees) {
             report.note_disputes(&apps);
         }
     }
@@ -130,4 +127,14 @@ fn forget_sites_without_line(plan: &HandOverPlan, report: &HandOverReport) -> bo
 fn ask_daemon(report: &HandOverReport) -> Result<(), Vec<App>> {
     let apps = daemon::status().map(|status| status.apps).unwrap_or_default();
     if report.agrees_with(&apps) { Ok(()) } else { Err(apps) }
+}
+
+/// Like [`ask_daemon`], for a test that has left peers out. The daemon tests those too, so for it a site may work only partly.
+fn ask_daemon_if_it_works(report: &HandOverReport) -> Result<(), Vec<App>> {
+    let apps = daemon::status().map(|status| status.apps).unwrap_or_default();
+    let working =
+        Vec::from_iter(apps.iter().filter(|app| app.hand_over.known().is_some_and(Protection::works)));
+
+    let mut sites = report.sites.iter().filter(|site| site.protection.works());
+    if sites.all(|site| working.iter().any(|app| app.name == site.app)) { Ok(()) } else { Err(apps) }
 }
