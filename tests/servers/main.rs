@@ -23,6 +23,7 @@ mod name_servers;
 mod one_file;
 mod package;
 mod pair;
+mod pool;
 mod providers;
 mod recipes;
 mod reworded;
