@@ -4,11 +4,13 @@
 //! - Which addresses are desired: [`ranking`], which also calls [`stranger`] and [`max_remove`].
 //! - Which instances have a fault that they do not announce: [`deadtime`] and [`outside`].
 //! - Whether this server has missed a release: [`copies`].
+//! - Whether this server has moved to the address of its host name: [`changing_address`].
 //! - Whether this server refuses its visitors, or passes them on: [`fence`] and [`hand_over`].
 //! - Whether it is the primary of read-only standbys: [`role`].
 //! - Support: [`voters`] counts the votes, [`verify`] schedules probes, and [`addresses`] has the set operations.
 
 pub mod addresses;
+pub mod changing_address;
 mod config;
 pub mod copies;
 pub mod deadtime;

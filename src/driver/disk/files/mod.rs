@@ -21,7 +21,7 @@ pub use companions::{DNS_PROGRAM, PATH, companion, needs_companion, starts_dns_p
 pub use load_error::{LoadError, LoadErrorKind};
 pub use loading::{load, load_from};
 pub(crate) use loading::{load_parts, load_parts_from, load_staged};
-pub use own_address::{AddressMemory, FormerAddress, current_address, look_up_host};
+pub use own_address::{current_address, look_up_host};
 pub use programs::{INSTALL_HANDLERS, check_program, check_program_folder};
 pub use reading::{head_of, host_name, read_bounded, read_config, read_secret, reason};
 pub use scripts::words_of;

@@ -1,33 +1,15 @@
 //! The current address of a server whose `publish` has a host name.
 //!
 //! The address is remembered in a file beside the state file, so that an outdated answer from DNS cannot change it at a
-//! restart. `tools/upkeep/locate.rs` decides when the server has moved, and writes that file.
+//! restart. `tools/upkeep/locate.rs` writes that file.
 
 use core::net::IpAddr;
 use std::fs;
 use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 
-use serde::{Deserialize, Serialize};
-
 use crate::encoding::json;
-
-/// The content of the file.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct AddressMemory {
-    /// The host name in the configuration. The file is ignored once that has another.
-    pub host: String,
-    pub addr: IpAddr,
-    /// The addresses that the server has had before, oldest first.
-    pub former: Vec<FormerAddress>,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct FormerAddress {
-    pub addr: IpAddr,
-    /// When the server left it, in Unix time.
-    pub left_at: u64,
-}
+use crate::safety::changing_address::AddressMemory;
 
 impl AddressMemory {
     /// The file's path, for the state file at `state`.

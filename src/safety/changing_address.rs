@@ -1,0 +1,155 @@
+//! Decides whether a server has moved to the address that DNS gives for its host name.
+//!
+//! DNS may give an outdated address, which a stranger has by now. Normally the peers test a new address before it is
+//! published, so a wrong move only costs time. Without peers, this file's rules are the only protection.
+
+use core::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::view::is_private;
+
+/// How many former addresses are remembered.
+const FORMER_MAX: usize = 32;
+/// For how many seconds resolvers may still have a former address in their caches.
+const CACHED_SECS: u64 = 600;
+
+/// The addresses that a server has and has had. A file beside the state file keeps them.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AddressMemory {
+    /// The host name in the configuration. The file is ignored once that has another.
+    pub host: String,
+    pub addr: IpAddr,
+    /// The addresses that the server has had before, oldest first.
+    former: Vec<FormerAddress>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct FormerAddress {
+    addr: IpAddr,
+    /// When the server left it, in Unix time.
+    left_at: u64,
+}
+
+/// What this server gets when it requests its site at a public address.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum SelfTest {
+    /// The site answers.
+    Site,
+    /// The port is open, but the answer is not the site's.
+    Stranger,
+    /// Nothing answers. That proves nothing, because many routers forward a port only from outside.
+    Silence,
+}
+
+impl AddressMemory {
+    /// The memory of a server that uses `addr` now. The former addresses are those of `stored`.
+    pub fn at(host: &str, addr: IpAddr, stored: Option<&Self>) -> Self {
+        Self {
+            host: host.into(),
+            addr,
+            former: stored.map(|memory| memory.former.clone()).unwrap_or_default(),
+        }
+    }
+
+    /// Takes `found`, the answer from DNS. If the server has moved there, this records the move and returns the address.
+    /// The error says why the answer is refused. `now` is the Unix time.
+    pub fn follow(
+        &mut self,
+        found: IpAddr,
+        has_peers: bool,
+        now: u64,
+        self_test: &dyn Fn(IpAddr) -> SelfTest,
+    ) -> Result<Option<IpAddr>, String> {
+        if !self.has_moved(found, has_peers, now, self_test)? {
+            return Ok(None);
+        }
+        self.record_move(found, now);
+        Ok(Some(found))
+    }
+
+    fn has_moved(
+        &self,
+        found: IpAddr,
+        has_peers: bool,
+        now: u64,
+        self_test: &dyn Fn(IpAddr) -> SelfTest,
+    ) -> Result<bool, String> {
+        let Self { host, addr, former } = self;
+        if found == *addr {
+            return Ok(false);
+        }
+        if is_private(found) && !is_private(*addr) {
+            return Err(format!(
+                "{host} has the private address {found} here, so this server stays at {addr}"
+            ));
+        }
+
+        let left_at = former.iter().find(|former| former.addr == found).map(|former| former.left_at);
+        if has_peers {
+            // A provider may assign a former address again. But soon after a move, the answer has come from a cache.
+            return Ok(left_at.is_none_or(|at| now.abs_diff(at) >= CACHED_SECS));
+        }
+
+        match self_test(found) {
+            SelfTest::Site => Ok(true),
+            SelfTest::Stranger => {
+                Err(format!("{host} has the address {found}, but something else than the site answers there"))
+            }
+            SelfTest::Silence => Ok(left_at.is_none() && self_test(*addr) != SelfTest::Site),
+        }
+    }
+
+    fn record_move(&mut self, new: IpAddr, now: u64) {
+        self.former.retain(|former| former.addr != new);
+        self.former.push(FormerAddress { addr: self.addr, left_at: now });
+        if self.former.len() > FORMER_MAX {
+            self.former.remove(0);
+        }
+        self.addr = new;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SelfTest::{Silence, Site, Stranger};
+    use super::*;
+
+    const OLD: &str = "198.51.100.1";
+    const CURRENT: &str = "198.51.100.2";
+    const NEW: &str = "198.51.100.3";
+
+    /// The decision `secs` after a move from `OLD` to `CURRENT`. `tests` are the results at `found` and at `CURRENT`.
+    fn decide(found: &str, has_peers: bool, secs: u64, tests: [SelfTest; 2]) -> Result<bool, String> {
+        let mut memory = AddressMemory::at("home.example.net", OLD.parse().unwrap(), None);
+        memory.record_move(CURRENT.parse().unwrap(), 1_000);
+        let self_test = |addr| tests[usize::from(addr == memory.addr)];
+        memory.has_moved(found.parse().unwrap(), has_peers, 1_000 + secs, &self_test)
+    }
+
+    #[test]
+    fn with_peers_it_tries_any_address_that_is_not_from_a_cache() {
+        for (found, secs, moves) in [(CURRENT, 0, false), (NEW, 0, true), (OLD, 599, false), (OLD, 600, true)]
+        {
+            assert_eq!(decide(found, true, secs, [Silence; 2]), Ok(moves), "{found} after {secs} s");
+        }
+    }
+
+    #[test]
+    fn alone_it_returns_to_a_former_address_only_if_the_site_answers_there() {
+        assert_eq!(decide(OLD, false, 86_400, [Silence; 2]), Ok(false));
+        assert_eq!(decide(OLD, false, 0, [Site, Silence]), Ok(true));
+    }
+
+    #[test]
+    fn alone_it_takes_a_new_address_unless_a_test_speaks_against_it() {
+        assert_eq!(decide(NEW, false, 0, [Silence, Stranger]), Ok(true));
+        assert_eq!(decide(NEW, false, 0, [Silence, Site]), Ok(false));
+        assert!(decide(NEW, false, 0, [Stranger, Silence]).is_err());
+    }
+
+    #[test]
+    fn the_routers_own_answer_for_its_network_is_refused() {
+        assert!(decide("192.168.1.20", true, 0, [Site; 2]).is_err());
+    }
+}
