@@ -4,7 +4,7 @@
 use std::cmp::{Ordering, Reverse};
 use std::net::{IpAddr, SocketAddr};
 
-use picored::agent::{Action, AttemptId};
+use picored::agent::{Action, AttemptId, UpkeepJob};
 use picored::check::attempt::{Exit, Outcome};
 use picored::delivery::RunId;
 use picored::limits::LATE;
@@ -14,6 +14,7 @@ use picored::time::Instant;
 
 use crate::engine::net::Segment;
 use crate::engine::node::{Input, SOCKET_BUFFER};
+use crate::engine::settings::host_of;
 use crate::engine::world::World;
 use crate::judges::doors;
 use crate::judges::invariants;
@@ -66,6 +67,10 @@ pub enum What {
     },
     /// The new process of a restart in place starts.
     Start {
+        node: usize,
+    },
+    /// The outage of a home line ends.
+    LineBack {
         node: usize,
     },
 }
@@ -175,6 +180,10 @@ impl World {
                 }
             }
             What::Exit { node, life, id, exit } => self.child_ends(node, life, id, exit),
+            What::LineBack { node } => {
+                self.disturb();
+                self.net.offline.remove(&node);
+            }
             What::Start { node } => {
                 if !self.nodes[node].is_running() && self.nodes[node].powered {
                     self.start_index(node);
@@ -236,6 +245,7 @@ impl World {
             Input::Persisted(result) => agent.handle_persisted(now, result),
             Input::HandOver(job, output) => agent.handle_hand_over(now, job, Some(&output)),
             Input::Standby(job, output) => agent.handle_standby_job(now, job, Ok(&output)),
+            Input::Upkeep(job, input) => self.end_upkeep(index, job, &input),
             Input::Audit(output) => agent.handle_audit(now, &output),
             Input::History { job, output } => {
                 agent.handle_history(now, job, output.as_deref().map_err(Clone::clone))
@@ -244,6 +254,16 @@ impl World {
             Input::Stream { stream, end, segment } => self.stream_event(index, stream, end, segment),
         }
         self.drain(index);
+    }
+
+    fn end_upkeep(&mut self, index: usize, job: UpkeepJob, input: &str) {
+        let result = match job {
+            UpkeepJob::Locate => self.locate(index, input),
+            UpkeepJob::WebFiles => Ok(self.nodes[index].update_web_files(self.now).text().into()),
+        };
+        if let Some(agent) = &mut self.nodes[index].agent {
+            agent.handle_upkeep(self.now, job, result.as_deref().map_err(String::as_str));
+        }
     }
 
     /// Performs all of the agent's actions. Their results always return through the queue.
@@ -307,6 +327,9 @@ impl World {
     fn send_packet(&mut self, index: usize, to: SocketAddr, bytes: &[u8]) {
         invariants::check_packet(self, index, to, bytes);
         let Some(target) = self.owner(to) else { return };
+        if target == index && self.nodes[index].lacks_hairpin() {
+            return;
+        }
         let from = self.nodes[index].source();
         if let Some(overheard) = &mut self.overheard {
             overheard.push((from, to, bytes.to_vec()));
@@ -329,7 +352,9 @@ impl World {
             }
             Action::Membership(membership::Action::Resolve { id, host }) => {
                 let known = self.nodes.iter().filter(|node| node.name == *host);
-                let addresses: Vec<IpAddr> = known.map(|node| node.addr.ip()).collect();
+                let mut addresses: Vec<IpAddr> = known.map(|node| node.addr.ip()).collect();
+                let owner = self.settings.hosts.iter().copied().find(|&owner| host_of(owner) == *host);
+                addresses.extend(owner.and_then(|owner| self.look_up_line(index, owner)));
                 self.later(index, 5, 40, Input::Resolved { id, addresses });
             }
             Action::Attempt { id, target, .. } => self.start_attempt(index, id, &target),
@@ -363,7 +388,8 @@ impl World {
                 self.nodes[index].note(now, &line);
             }
             Action::WriteKeys { .. } | Action::Reload { .. } => unreachable!("nobody here asks for it"),
-            Action::LogLevel { .. } | Action::Upkeep { .. } => {}
+            Action::LogLevel { .. } => {}
+            Action::Upkeep { job, input } => self.later(index, 20, 300, Input::Upkeep(job, input)),
             Action::HandOver { job, input } => self.run_hand_over(index, job, &input),
             Action::Standby { job } => self.start_standby_job(index, job),
             Action::Audit { questions } => self.run_audit(index, &questions),

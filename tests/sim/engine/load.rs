@@ -190,8 +190,10 @@ fn is_port_closed(node: &Node) -> bool {
     node.powered && node.health[0] == Health::Down
 }
 
+/// An address from which its server has moved is left out.
 fn published(world: &World) -> Vec<usize> {
-    world.records("web").iter().map(|name| world.index(name)).collect()
+    let records = world.records("web");
+    world.nodes.iter().filter(|node| records.contains(&node.name)).map(|node| node.index).collect()
 }
 
 impl Node {

@@ -88,6 +88,8 @@ pub struct Net {
     blocked: BTreeSet<(usize, usize)>,
     /// Connections from the first to the apps of the second are dropped.
     pub firewalls: BTreeSet<(usize, usize)>,
+    /// These nodes' lines are down. [`Net::heal`] does not end that.
+    pub offline: BTreeSet<usize>,
     /// All UDP is lost, but TCP works.
     pub drops_datagrams: bool,
     /// A node, and the share of its datagrams that is lost in each direction.
@@ -110,6 +112,7 @@ impl Net {
             cuts: BTreeSet::new(),
             blocked: BTreeSet::new(),
             firewalls: BTreeSet::new(),
+            offline: BTreeSet::new(),
             drops_datagrams: false,
             lossy_node: None,
             without_streams: None,
@@ -142,7 +145,8 @@ impl Net {
 
     /// Whether all traffic is dropped.
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.cuts.contains(&(from, to))
+        let is_offline = self.offline.contains(&from) || self.offline.contains(&to);
+        self.cuts.contains(&(from, to)) || (is_offline && from != to)
     }
 
     /// Whether gossip is dropped.
@@ -152,7 +156,7 @@ impl Net {
 
     /// Nothing is cut or blocked anywhere, and little is lost.
     pub fn is_whole(&self) -> bool {
-        self.cuts.is_empty() && self.blocked.is_empty() && self.link.loss < 0.1
+        self.cuts.is_empty() && self.blocked.is_empty() && self.offline.is_empty() && self.link.loss < 0.1
     }
 
     /// Returns the arrival times of a datagram: none if it is lost, two if it is duplicated.

@@ -13,6 +13,7 @@ use picored::time::Instant;
 
 use crate::engine::disk::{Disk, Memory};
 use crate::engine::event_loop::Entry;
+use crate::engine::lines::Line;
 use crate::engine::load::Queue;
 use crate::engine::observe::Seen;
 use crate::engine::settings::{Settings, first_address, second_address};
@@ -80,6 +81,8 @@ pub enum Input {
     Audit(String),
     HandOver(picored::agent::HandOverJob, String),
     Standby(picored::agent::StandbyJob, String),
+    /// A child of this job ends. It does its work only now, with this input.
+    Upkeep(picored::agent::UpkeepJob, String),
     Persisted(Result<(), String>),
     History {
         job: HistoryJob,
@@ -179,6 +182,9 @@ pub struct Node {
     pub lacks_ipv6_route: bool,
     /// The address in its configuration, if `addr` has changed since.
     pub stale_addr: Option<SocketAddr>,
+    /// Set if its `publish` has a host name.
+    pub line: Option<Line>,
+    pub web_files: crate::stories::web_files::WebFiles,
     /// Its page is fine for visitors, but lacks the text that the checks look for.
     pub lacks_text: bool,
     /// Its checks fail from then, until they go by the status alone.
@@ -318,6 +324,8 @@ impl Node {
             public_answer: None,
             lacks_ipv6_route: false,
             stale_addr: None,
+            line: None,
+            web_files: Default::default(),
             lacks_text: false,
             text_lost_at: None,
             sends_from: None,
@@ -405,13 +413,18 @@ impl Node {
         memory: Memory,
     ) {
         let settings = self.settings.as_ref().unwrap_or(settings);
-        let config = settings.config(self.index, names, self.advertised(), &self.timing);
+        let mut config = settings.config(self.index, names, self.advertised(), &self.timing);
+        if let Some(line) = &self.line {
+            config.publish = vec![line.used];
+            config.changing_address = Some(line.used);
+        }
         self.health.resize(settings.apps.len(), Health::Up);
         let saved = self.disk.read(memory);
         let is_intact = memory == Memory::Kept && !self.disk.failed;
         let named = settings.expected_by(self.index, self.advertised(), names);
         let changes = self.changes();
         self.shadow.ended(&changes);
+        self.shadow.is_pool = settings.listed.is_some();
         self.shadow.start(now, &self.name, named, saved.is_some(), is_intact);
         self.forgot_all |= saved.is_none() && self.life > 0;
         self.restored |= !is_intact;
@@ -483,7 +496,7 @@ impl Node {
 
     /// Whether `addr` is this node's IPv4 or IPv6 address.
     pub fn publishes(&self, addr: IpAddr) -> bool {
-        addr == self.addr.ip() || addr == second_address(self.index)
+        addr == self.public_ip() || addr == second_address(self.index)
     }
 
     /// Whether its tag `h.KEY` offers to run that job.

@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use picored::membership::State;
 use picored::safety::AllDown;
 use picored::safety::ranking::backup::Backup;
+use picored::tags::Name;
 use picored::wire::serf;
 use serde_json::Value;
 
@@ -24,6 +25,12 @@ pub struct Seen {
     pub incarnation: u64,
     /// The total length of its tag names and values.
     pub tags_len: usize,
+    /// Its tags offer to run a DNS handler.
+    pub offers: bool,
+}
+
+fn is_offer((key, tag): (&str, &str)) -> bool {
+    key.starts_with("dns") && !tag.starts_with("n:")
 }
 
 /// What the control socket answers to `members`, for [`World::check_answers`].
@@ -94,6 +101,7 @@ impl World {
                 heard: *member.name == *node.name || joined().is_some_and(|at| *at >= node.started),
                 incarnation: member.incarnation.into(),
                 tags_len: serf::tags(&member.meta).map(|(name, value)| name.len() + value.len()).sum(),
+                offers: member.tags().each(Name::Handler).any(is_offer),
             }
         });
         members.collect()
@@ -165,7 +173,7 @@ impl World {
 
     fn names_of(&self, addrs: &[IpAddr]) -> Vec<String> {
         let is_of = |node: &crate::engine::node::Node, addr: &IpAddr| {
-            node.publishes(*addr) || node.advertised().ip() == *addr
+            node.publishes(*addr) || node.announced_ip() == *addr
         };
         let mut found: Vec<String> = Vec::new();
         for node in &self.nodes {

@@ -81,11 +81,19 @@ impl World {
         if self.nodes[from].no_uplink || (addr.is_ipv6() && self.nodes[from].lacks_ipv6_route) {
             return Some((millis(1), Outcome::NotTried("network is unreachable".into())));
         }
+        if self.is_strangers(addr.ip()) {
+            let delay = self.round_trip(from, INTERNET)?;
+            let refusal = Outcome::Fail("certificate: it is for another name".into());
+            return Some((delay, if is_request { refusal } else { Outcome::Pass("connected".into()) }));
+        }
         let there = match witness_at(addr) {
             Some(witness) if self.witness_off.contains(&witness) => return None,
             Some(_) => INTERNET,
             None => self.nodes.iter().position(|node| node.publishes(addr.ip()))?,
         };
+        if from == there && self.nodes[from].lacks_hairpin() {
+            return None;
+        }
         let delay = self.round_trip(from, there)?;
         if there == INTERNET {
             return Some((delay, Outcome::Pass("connected".into())));

@@ -93,6 +93,11 @@ pub struct Settings {
     pub joins: Joins,
     /// Every node lists all nodes in `members`.
     pub members: bool,
+    /// The indices of the nodes that the others join by a host name.
+    pub hosts: Vec<usize>,
+    /// Set for a pool: how many of the first nodes the file lists.
+    pub listed: Option<usize>,
+    pub forget_after: Duration,
     /// The file has `nodes`.
     pub has_nodes: bool,
     /// Apps that this node's file does not have, nor their handlers.
@@ -156,6 +161,9 @@ impl Default for Settings {
             half_delay_is_set: false,
             joins: Joins::First(3),
             members: false,
+            hosts: Vec::new(),
+            listed: None,
+            forget_after: hours(72),
             has_nodes: false,
             dropped: Vec::new(),
             setup: None,
@@ -192,6 +200,11 @@ pub fn place(addr: SocketAddr) -> usize {
         IpAddr::V4(ip) => usize::from(ip.octets()[2]) * 200 + usize::from(ip.octets()[3]).wrapping_sub(1),
         IpAddr::V6(_) => usize::MAX,
     }
+}
+
+/// The dynamic DNS name of the node with this index.
+pub fn host_of(index: usize) -> String {
+    format!("home{}.example.net", index + 1)
 }
 
 /// The IPv6 address of a node in a dual-stack cluster.
@@ -248,10 +261,27 @@ impl Settings {
 
     /// Returns the nodes that this node's configuration names.
     pub fn expected_by(&self, index: usize, advertise: SocketAddr, names: &[String]) -> BTreeSet<String> {
+        let names = self.listed_among(names);
         let join = self.join_of(index, advertise, names.len());
         let is_expected =
             |(other, _): &(usize, &String)| self.members || join.contains(&first_address(*other));
         names.iter().enumerate().filter(is_expected).map(|(_, name)| name.clone()).collect()
+    }
+
+    fn listed_among<'a>(&self, names: &'a [String]) -> &'a [String] {
+        &names[..self.listed.unwrap_or(names.len())]
+    }
+
+    /// The entry of `join` for the node whose first address is `addr`, on the node with the index `reader`.
+    fn target(&self, addr: SocketAddr, reader: usize, advertise: SocketAddr) -> membership::Target {
+        let index = place(addr);
+        if !self.hosts.contains(&index) {
+            membership::Target::Addr(addr)
+        } else if index == reader {
+            membership::Target::Addr(advertise)
+        } else {
+            membership::Target::Name { host: host_of(index).into(), port: addr.port() }
+        }
     }
 
     /// Builds the configuration of the node with this index.
@@ -262,9 +292,10 @@ impl Settings {
         advertise: SocketAddr,
         timing: &Timing,
     ) -> agent::Config {
-        let join = self.join_of(index, advertise, names.len());
+        let listed = self.listed_among(names);
+        let join = self.join_of(index, advertise, listed.len());
         let key = |bytes: [u8; 16]| Key::new(&bytes).expect("16 bytes are a key");
-        let members = if self.members { names } else { &[] };
+        let members = if self.members { listed } else { &[] };
         agent::Config {
             membership: membership::Config {
                 node: names[index].as_str().into(),
@@ -274,10 +305,10 @@ impl Settings {
                 keys: KeyRing { keys: self.key.map(key).into_iter().collect() },
                 delegate_versions: [2, 5, 5],
                 timing: timing.clone(),
-                join: join.into_iter().map(membership::Target::Addr).collect(),
+                join: join.into_iter().map(|addr| self.target(addr, index, advertise)).collect(),
                 members: members.iter().map(|name| name.as_str().into()).collect(),
                 allow: Vec::new(),
-                forget_after: hours(72),
+                forget_after: self.forget_after,
             },
             apps: self.apps_in_file().into_iter().chain(self.further_apps(index)).collect(),
             handlers: self.handlers_in_file(),
@@ -324,6 +355,7 @@ impl Settings {
             retired: Vec::new(),
             without: Vec::new(),
             has_nodes: self.has_nodes,
+            is_pool: self.listed.is_some(),
             pair_deadtime: !self.half_delay_is_set,
             deadtime: defaults.deadtime.filter(|_| !self.patient),
             ..defaults

@@ -142,6 +142,16 @@ impl World {
         self
     }
 
+    /// Adds a node whose machine is off, and returns its name.
+    pub fn add_node(&mut self) -> String {
+        let mut node = Node::new(self.nodes.len(), self.settings.timing.clone());
+        node.powered = false;
+        node.health = vec![Health::Up; self.settings.apps.len()];
+        let name = node.name.clone();
+        self.nodes.push(node);
+        name
+    }
+
     /// Every node serves it, and the handler `dns` publishes it.
     pub fn app(mut self, name: &str) -> Self {
         self.settings.apps.push(name.to_string());
@@ -264,6 +274,7 @@ impl World {
         if memory != Memory::Kept || self.nodes[index].disk.is_stale {
             self.visitors.forget(index);
         }
+        self.load_address(index, memory);
         let names = self.names();
         self.nodes[index].start(&self.settings, &names, seed, self.now, memory);
         self.drain(index);

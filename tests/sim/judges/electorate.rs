@@ -1,6 +1,6 @@
 //! An independent model of a node's voters under the quorum rule. It samples the node's members every few seconds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use picored::time::Instant;
@@ -12,6 +12,8 @@ use crate::secs;
 const STABLE: Duration = secs(60);
 /// The shorter wait that applies if all voters are alive and members were only added.
 const GROWN: Duration = secs(30);
+/// In a pool, a member loses its vote after this time, if any majority has lasted as long.
+const RENEWAL: Duration = secs(300);
 /// Tolerance for the sampling interval and for the agent's own delay.
 const SLACK: Duration = secs(25);
 /// Beyond this many voter sets, those that the agent no longer has are forgotten.
@@ -73,6 +75,14 @@ pub struct Shadow {
     sure: Names,
     /// Nodes that have really left. An agent may learn this without ever listing them as members.
     pub gone: Names,
+    pub is_pool: bool,
+    /// In a pool: whether another unsuspected member has offered to run the DNS handler, in the last sample and in the
+    /// one before.
+    was_backed: [bool; 2],
+    /// In a pool: since when this node may have had a majority, or such a peer.
+    majority_since: Option<Instant>,
+    /// In a pool: the last sample that has shown each member alive.
+    alive_at: BTreeMap<String, Instant>,
 }
 
 impl Shadow {
@@ -86,6 +96,7 @@ impl Shadow {
         self.alive.clear();
         self.sure.clear();
         self.seen_alive.clear();
+        (self.was_backed, self.majority_since) = ([false; 2], None);
         if !found {
             self.forgotten.clear();
         }
@@ -157,6 +168,9 @@ impl Shadow {
         }
         self.were_away.extend(names_of(view, |seen| !seen.is_alive()));
         self.note_failures(view, &left);
+        if self.is_pool {
+            self.sample_pool(now, view, &sure, sampled_before, has_none);
+        }
         // A member may have returned at any time since the last sample, while the majority of that sample still held.
         let sure_before = std::mem::replace(&mut self.sure, sure.clone());
         self.give_votes_back(&sure_before);
@@ -174,6 +188,43 @@ impl Shadow {
             self.first = self.first.take().filter(|_| has_none);
         }
         self.remember();
+    }
+
+    /// Applies the rules of a pool. `sure` are the unsuspected members.
+    fn sample_pool(&mut self, now: Instant, view: &[Seen], sure: &Names, before: Instant, has_none: bool) {
+        // A new member gets its vote at once, as one that returns does.
+        self.were_away.extend(self.alive.iter().cloned());
+        self.seen_failing.extend(self.alive.iter().cloned());
+        self.alive_at.extend(self.alive.iter().map(|name| (name.clone(), now)));
+
+        let is_backed =
+            view.iter().any(|seen| seen.offers && seen.name != self.own && sure.contains(&seen.name));
+        self.was_backed = [is_backed, self.was_backed[0]];
+        let since = self.majority_since.unwrap_or(before);
+        let goes_on =
+            self.was_backed.contains(&true) || self.shares(&self.alive, sure).contains(&Share::Majority);
+        self.majority_since = goes_on.then_some(since);
+        if now.since(since) < RENEWAL {
+            return;
+        }
+
+        let alive_within = |time| {
+            Names::from_iter(
+                self.alive_at.iter().filter(|(_, at)| now.since(**at) < time).map(|(name, _)| name.clone()),
+            )
+        };
+        let (recent, not_long_gone) = (alive_within(RENEWAL), alive_within(2 * RENEWAL));
+        for voters in self.possible() {
+            let renewed = &(&voters & &recent) | &self.alive;
+            if !self.candidates.contains(&renewed) {
+                self.candidates.push(renewed);
+            }
+        }
+        // By now the agent must have taken those votes away.
+        if now.since(since.max(self.doubted)) >= 2 * RENEWAL {
+            self.candidates.retain(|voters| voters.is_subset(&not_long_gone));
+            self.first.take_if(|_| !has_none);
+        }
     }
 
     /// Adds the members that have returned to each candidate of which the unsuspected members, `sure`, are a majority.
@@ -251,7 +302,13 @@ impl Shadow {
     fn possible(&self) -> Vec<Names> {
         let fewer = self.first.iter().filter(|_| !self.gone.is_empty());
         let fewer = fewer.map(|first| first.difference(&self.gone).cloned().collect());
-        self.candidates.iter().chain(&self.first).cloned().chain(fewer).collect()
+        // A newcomer of a pool counts only the members that it has seen alive, while a peer has a quorum.
+        let met = self
+            .first
+            .iter()
+            .filter(|_| self.was_backed.contains(&true))
+            .map(|first| first & &self.seen_alive);
+        self.candidates.iter().chain(&self.first).cloned().chain(fewer).chain(met).collect()
     }
 
     /// Returns the live share of each candidate. A majority that depends on suspected members (those not in `sure`)
@@ -290,6 +347,7 @@ mod tests {
             heard: true,
             incarnation: 1,
             tags_len: 0,
+            offers: false,
         };
         alive
             .iter()
@@ -332,6 +390,24 @@ mod tests {
             shadow.sample(at(10 * s), &shown, &Changes::default(), false);
         }
         assert_eq!(shadow.candidates, [names(&["n1", "n2"])]);
+    }
+
+    #[test]
+    fn in_an_unstable_pool_a_dead_member_votes_for_five_minutes_and_a_new_one_at_once() {
+        let at = |s: u64| Instant::ZERO + secs(s);
+        let mut shadow = Shadow { is_pool: true, ..Shadow::default() };
+        shadow.start(at(0), "n1", names(&["n1"]), false, true);
+        for s in 1..20 {
+            shadow.sample(at(10 * s), &view(&["n1", "n2", "n3", "n4"], &[]), &Changes::default(), false);
+        }
+
+        // n5 comes and goes, so the members are never the same for a minute.
+        let views = [view(&["n1", "n2", "n3", "n5"], &["n4"]), view(&["n1", "n2", "n3"], &["n4", "n5"])];
+        for s in 20..52 {
+            shadow.sample(at(10 * s), &views[s as usize / 3 % 2], &Changes::default(), false);
+            let may_be_half = best(&shadow, names(&["n1", "n2"])) != Share::Minority;
+            assert!(s < 25 || may_be_half == (s >= 49), "after {s}0 s: {shadow:?}");
+        }
     }
 
     #[test]

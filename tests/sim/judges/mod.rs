@@ -5,6 +5,7 @@ pub mod electorate;
 pub mod excuses;
 pub mod invariants;
 pub mod last_server;
+pub mod lines;
 pub mod mailbox;
 pub mod rules;
 pub mod visitors;

@@ -19,7 +19,7 @@ use crate::engine::told::{Shown, Told};
 use crate::engine::world::World;
 use crate::judges::electorate::Share;
 use crate::judges::excuses::is_excused;
-use crate::judges::invariants;
+use crate::judges::{invariants, lines};
 use crate::secs;
 use crate::stories::standby;
 
@@ -72,6 +72,7 @@ pub fn judge(world: &mut World, index: usize, told: &Told) {
         None if told.has_previous => told.remove.clone(),
         None => Vec::new(),
     };
+    lines::judge(world, index, told);
     let case = Case { index, told, settings, removed };
     let withdraws = case.withdraws_itself();
     let has_quorum = case.has_quorum(world);
@@ -204,8 +205,12 @@ impl Case<'_> {
         let witnesses = (0..self.settings.witnesses).map(witness_address);
         let apps =
             (0..self.settings.apps.len()).filter(|&app| !world.was_withdrawn(name, &self.settings.apps[app]));
-        let mut endpoints =
-            apps.map(|app| SocketAddr::new(world.node(name).addr.ip(), self.settings.public_port(app)));
+        let mut endpoints = apps.map(|app| {
+            SocketAddr::new(
+                self.moving_ip(world.node(name)).unwrap_or(world.node(name).addr.ip()),
+                self.settings.public_port(app),
+            )
+        });
         !self.settings.patient
             && self.settings.verify
             && world.view(self.index).iter().any(|seen| seen.name == name && seen.is(&["suspect", "failed"]))
@@ -213,6 +218,12 @@ impl Case<'_> {
             && witnesses.filter(|addr| answered_at(*addr) >= Some(suspected)).count()
                 >= self.settings.witness_min
             && endpoints.all(|addr| answered_at(addr) <= Some(world.now - silence))
+    }
+
+    /// The address at which the runner knows a server with a host name.
+    fn moving_ip(&self, node: &Node) -> Option<IpAddr> {
+        let shown = self.told.members.iter().find(|shown| shown.node == node.name && node.line.is_some())?;
+        shown.addrs.first().copied()
     }
 
     fn may_act_with_half(&self, world: &World, missing: &[String]) -> bool {
@@ -225,8 +236,8 @@ impl Case<'_> {
             // An app that an operator has put into maintenance may answer.
             let apps = (0..self.settings.apps.len())
                 .filter(|&app| !world.is_withdrawn(name, &self.settings.apps[app]));
-            let mut tries =
-                apps.map(|app| SocketAddr::new(other.advertised().ip(), self.settings.public_port(app)));
+            let ip = self.moving_ip(other).unwrap_or(other.advertised().ip());
+            let mut tries = apps.map(|app| SocketAddr::new(ip, self.settings.public_port(app)));
             let answers = |tried: &Tried| tried.answered && world.now.since(tried.ended) < TRIED_AGAIN;
             self.settings.verify && tries.any(|addr| node.tried.get(&addr).is_some_and(answers))
         };
@@ -553,6 +564,15 @@ impl Case<'_> {
         };
         (self.settings.outside.is_some_and(|outside| outside.removes) && world.reports_about(endpoint) >= 2)
             || world.nodes.iter().any(|node| node.is_new && node.had(addr) && is_blocked(node))
+            || world.nodes.iter().any(|node| node.had(addr) && self.awaits_admission(world, node))
+    }
+
+    /// Whether the runner has been told that a server with a host name, or a new member of a pool, is not admitted yet.
+    /// `mixes` limits how long that may last.
+    fn awaits_admission(&self, world: &World, node: &Node) -> bool {
+        let runner = world.nodes[self.index].agent.as_ref().expect("it starts a run");
+        let says_so = runner.membership().member(&node.name).is_some_and(|it| it.tags().has(Name::Newcomer));
+        says_so && (node.line.is_some() || (node.is_new && self.settings.listed.is_some()))
     }
 
     /// The longest time between the ends of a round's first and last probe. Probes wait for their turn, and

@@ -219,7 +219,7 @@ impl Node {
 impl Case<'_> {
     fn could_act(&self) -> bool {
         self.world.visitors.acts_since.contains_key(&self.server.index)
-            && self.world.is_reachable(self.app, self.server.advertised().ip())
+            && self.world.is_reachable(self.app, self.server.announced_ip())
     }
 
     fn is_excused(&self) -> bool {

@@ -7,6 +7,7 @@ use picored::time::Instant;
 
 use super::plot::{Plot, places};
 use crate::engine::load::PROOF_TIME;
+use crate::engine::net::INTERNET;
 use crate::engine::node::{Health, Node};
 use crate::engine::world::World;
 use crate::judges::excuses::{FaultClock, is_excused};
@@ -19,6 +20,8 @@ const AWAY_MARGIN: Duration = secs(30);
 const RECOVERY_MAX: Duration = secs(120);
 /// How long a server may take to find that its peers cannot reach it.
 const LEARNING_MAX: Duration = secs(60);
+/// How long a server may take to move once its host name has its new address.
+const FOLLOWING_MAX: Duration = secs(60);
 /// How long half of the nodes take to declare the others failed, with few to confirm that, and to wait for `half_delay`.
 const HALF_WAIT_MAX: Duration = secs(60);
 
@@ -46,6 +49,8 @@ pub struct Judge {
     /// For how long the server without its address has been able to learn of that from a peer.
     learning: FaultClock,
     is_lost_address_out: bool,
+    /// For how long the server with a host name could have found its new address.
+    following: FaultClock,
 }
 
 impl Judge {
@@ -62,6 +67,7 @@ impl Judge {
             wrongs: BTreeMap::new(),
             learning: FaultClock::default(),
             is_lost_address_out: false,
+            following: FaultClock::default(),
         }
     }
 
@@ -69,6 +75,7 @@ impl Judge {
     pub fn look(&mut self, world: &World, plot: &Plot) {
         self.note_qualities(world, plot);
         self.look_at_lost_address(world, plot);
+        self.look_at_changing_address(world, plot);
         let mut before = std::mem::take(&mut self.wrongs);
         let (inside, outside): (Vec<&Node>, Vec<&Node>) =
             world.nodes.iter().partition(|node| is_in(world, node));
@@ -103,6 +110,21 @@ impl Judge {
             "{}",
             plot.blame(world, "the lost address is back in DNS")
         );
+    }
+
+    /// A server must follow its host name.
+    fn look_at_changing_address(&mut self, world: &World, plot: &Plot) {
+        let Some(node) = world.nodes.iter().find(|node| node.is_behind_its_line()) else {
+            self.following = FaultClock::default();
+            return;
+        };
+        let excuses = [
+            ("not running", !node.is_running()),
+            ("offline", world.net.is_cut(node.index, INTERNET)),
+            ("name outdated", node.line.as_ref().is_some_and(|line| !line.is_name_current(world.now))),
+        ];
+        let time = self.following.advance(world.now, is_excused("seconds at an old address", &excuses));
+        assert!(time <= FOLLOWING_MAX, "{}", plot.blame(world, "the server stays at its old address"));
     }
 
     /// Whether DNS may leave out a server for a worse one, or for none.
@@ -145,12 +167,12 @@ impl Judge {
         }
 
         // When the cut of a pair heals, each may find the other serving before they gossip, and loses its quorum.
-        if !can_act(world, plot) || (plot.apart.is_some() && world.nodes.len() == 2) {
+        if !can_act(world, plot) || (plot.apart.is_some() && voters(world, plot).count() == 2) {
             self.split_at = Some(world.now);
         }
 
-        let heard = world.nodes.iter().filter(|node| is_heard(plot, node)).count();
-        let is_half = heard > 1 && 2 * heard == world.nodes.len();
+        let heard = voters(world, plot).filter(|node| is_heard(plot, node)).count();
+        let is_half = heard > 1 && 2 * heard == voters(world, plot).count();
         self.half_since = is_half.then_some(self.half_since.unwrap_or(world.now));
 
         // A turn lasts until the server passes its checks.
@@ -219,7 +241,7 @@ pub fn is_in_maintenance(plot: &Plot, node: &Node) -> bool {
 }
 
 fn is_in(world: &World, node: &Node) -> bool {
-    world.outside.records("web").contains(&node.advertised().ip())
+    world.outside.records("web").contains(&node.announced_ip())
 }
 
 fn seems_withdrawn(world: &World, node: &Node) -> bool {
@@ -227,14 +249,29 @@ fn seems_withdrawn(world: &World, node: &Node) -> bool {
 }
 
 fn is_heard(plot: &Plot, node: &Node) -> bool {
-    node.is_running() && plot.apart != Some(node.index)
+    let has_joined = plot.without_vote != Some(node.index) || !node.joined.is_empty();
+    node.is_running() && plot.apart != Some(node.index) && !node.is_behind_its_line() && has_joined
+}
+
+fn voters<'a>(world: &'a World, plot: &'a Plot) -> impl Iterator<Item = &'a Node> {
+    world.nodes.iter().filter(|node| plot.without_vote != Some(node.index))
+}
+
+/// The new member of a pool votes once a majority of the others has met it.
+pub fn note_new_voter(world: &World, plot: &mut Plot) {
+    let Some(new) = plot.without_vote.map(|server| &world.nodes[server]) else { return };
+    let have_met_it =
+        voters(world, plot).filter(|node| is_heard(plot, node) && node.joined.contains_key(&new.name));
+    if is_heard(plot, new) && 2 * have_met_it.count() > voters(world, plot).count() {
+        plot.without_vote = None;
+    }
 }
 
 /// The quorum rule: most nodes are together, or half are and the other servers are gone.
 fn can_act(world: &World, plot: &Plot) -> bool {
-    let missing: Vec<&Node> = world.nodes.iter().filter(|node| !is_heard(plot, node)).collect();
+    let missing: Vec<&Node> = voters(world, plot).filter(|node| !is_heard(plot, node)).collect();
     let are_gone = missing.iter().all(|node| !node.powered || world.visitors.cut_off.contains(&node.index));
-    2 * missing.len() < world.nodes.len() + usize::from(are_gone)
+    2 * missing.len() < voters(world, plot).count() + usize::from(are_gone)
 }
 
 /// Under steady conditions, DNS and the mailbox come to rest, and all reports agree with DNS.

@@ -15,11 +15,12 @@ use picored::safety::ranking::backup::Backup;
 use crate::engine::load::Traffic;
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
+use crate::stories::admission::mark_as_new;
 use crate::stories::failover::at_rest;
 use crate::stories::readme;
 use crate::{for_seeds, mins, sample, say, search, search_fixed, secs};
 use judge::Judge;
-use plot::{AFTERMATH, FEATURES, Feature, Plot};
+use plot::{AFTERMATH, FEATURES, Feature, LISTED, Plot};
 
 /// How many percentage points visitors may lose more than with plain round-robin.
 const EXCESS_MAX: f64 = 2.0;
@@ -137,6 +138,16 @@ fn mixes_with_a_wrong_check() {
 #[test]
 fn mixes_with_a_lost_address() {
     search(pairs().len() as u64, play_with_a_lost_address);
+}
+
+#[test]
+fn mixes_with_a_changing_address() {
+    search(pairs().len() as u64, play_with_a_changing_address);
+}
+
+#[test]
+fn mixes_with_a_pool() {
+    search(pairs().len() as u64, play_with_a_pool);
 }
 
 #[test]
@@ -371,6 +382,24 @@ fn play_with_a_lost_address(seed: u64) {
     play(world, &features);
 }
 
+/// Older versions know no host name in `publish`.
+fn play_with_a_changing_address(seed: u64) {
+    let (mut world, mut features) = draw(seed);
+    features.retain(|feature| *feature != Feature::OldNode);
+    features.push(Feature::ChangingAddress);
+    features.extend(world.rng.chance(0.25).then_some(Feature::Standby));
+    play(world, &features);
+}
+
+/// Older versions know no pool, and its unlisted members cannot be standbys.
+fn play_with_a_pool(seed: u64) {
+    let (mut world, mut features) = draw(seed);
+    features.retain(|feature| *feature != Feature::OldNode);
+    features.push(Feature::Pool);
+    features.extend(world.rng.chance(0.25).then_some(Feature::ChangingAddress));
+    play(world, &features);
+}
+
 fn pairs() -> Vec<[Feature; 2]> {
     let all = FEATURES.into_iter().flat_map(|first| FEATURES.map(|second| [first, second]));
     all.filter(|[first, second]| first < second).collect()
@@ -393,6 +422,7 @@ fn play(world: World, features: &[Feature]) -> Vec<(Period, f64)> {
     let mut run = |world: &mut World, plot: &mut Plot, time: std::time::Duration| {
         for _ in 0..time.as_secs() {
             plot.advance(world);
+            judge::note_new_voter(world, plot);
             traffic.plain = plot.chosen(world);
             traffic.run(world, plot.load, secs(1));
             judge.look(world, plot);
@@ -420,11 +450,14 @@ fn play(world: World, features: &[Feature]) -> Vec<(Period, f64)> {
 }
 
 fn start(mut world: World, features: &[Feature]) -> World {
-    let servers = [2, 3, 3, 4][world.rng.below(4)];
+    let is_pool = features.contains(&Feature::Pool);
+    let servers = [2, 3, 3, 4][world.rng.below(4)] + usize::from(is_pool);
     let refuses = world.rng.chance(0.25);
 
-    at_rest(world.nodes(servers).with(|settings| {
+    // The last server of a pool joins later.
+    let mut world = world.nodes(servers - usize::from(is_pool)).with(|settings| {
         *settings = readme::settings(refuses);
+        settings.listed = is_pool.then_some(LISTED);
         settings.hands_over = !refuses;
         settings.reads_version = features.contains(&Feature::Version);
         settings.old_nodes = usize::from(features.contains(&Feature::OldNode));
@@ -436,5 +469,24 @@ fn start(mut world: World, features: &[Feature]) -> World {
             settings.hands_over = true;
             settings.backup = crate::stories::standby::read_only("n1");
         }
-    }))
+    });
+    if features.contains(&Feature::ChangingAddress) {
+        give_one_a_host_name(&mut world);
+    }
+
+    let mut world = at_rest(world);
+    if is_pool {
+        let new = world.add_node();
+        mark_as_new(&mut world, &new);
+    }
+    world
+}
+
+fn give_one_a_host_name(world: &mut World) {
+    let name = world.nodes[world.rng.below(world.nodes.len())].name.clone();
+    let (has_stranger, has_hairpin) = (world.rng.chance(0.5), world.rng.chance(0.5));
+    let cache_time = secs([0, 60][world.rng.below(2)]);
+
+    let line = world.give_host_name(&name, false);
+    (line.has_stranger, line.has_hairpin, line.cache_time) = (has_stranger, has_hairpin, cache_time);
 }

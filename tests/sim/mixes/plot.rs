@@ -6,6 +6,7 @@ use std::time::Duration;
 use picored::time::Instant;
 use serde_json::json;
 
+use crate::engine::net::INTERNET;
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
 use crate::stories::addresses::{change_address, restore_address};
@@ -32,6 +33,10 @@ pub enum Feature {
     WrongCheck,
     /// A server's address leads to a stranger. The other servers may die a little later.
     LostAddress,
+    /// A server has a host name, and its line gets a new address up to three times.
+    ChangingAddress,
+    /// The file lists two servers. The last server joins later, and another unlisted one may die.
+    Pool,
 }
 
 pub const FEATURES: [Feature; 11] = {
@@ -39,6 +44,8 @@ pub const FEATURES: [Feature; 11] = {
     [Load, Flaky, Slow, Outage, Version, Turn, Prefer, Crash, Split, OldNode, Database]
 };
 
+/// How many servers the file of a pool lists.
+pub const LISTED: usize = 2;
 const IDLE: f64 = 0.1;
 /// For how long the visitors of a fault are judged after it: a hold, a TTL, and a full queue.
 pub const AFTERMATH: Duration = mins(2);
@@ -65,6 +72,10 @@ enum Change {
     LacksText(bool),
     LoseAddress,
     RestoreAddress,
+    NewAddress {
+        outage: Duration,
+        lag: Duration,
+    },
 }
 
 pub struct Plot {
@@ -78,6 +89,8 @@ pub struct Plot {
     /// The server that a release has left out, and when.
     pub behind: Option<(usize, Instant)>,
     pub database_returns_at: Option<Instant>,
+    /// The new member of a pool, until a majority of the others has met it.
+    pub without_vote: Option<usize>,
 }
 
 impl Plot {
@@ -119,6 +132,12 @@ impl Plot {
         if features.contains(&Feature::LostAddress) {
             changes.extend(lost_address(world));
         }
+        if features.contains(&Feature::ChangingAddress) {
+            changes.extend(new_addresses(world));
+        }
+        if features.contains(&Feature::Pool) {
+            changes.extend(replacement(world));
+        }
 
         changes.sort_by_key(|(at, ..)| *at);
         Self {
@@ -130,6 +149,7 @@ impl Plot {
             without_address: None,
             behind: None,
             database_returns_at,
+            without_vote: world.nodes.iter().position(|node| node.life == 0),
         }
     }
 
@@ -171,6 +191,15 @@ impl Plot {
         {
             self.done += 1;
             self.apply(world, server, change);
+        }
+
+        // Visitors cannot reach a server at the address that it has lost.
+        for node in world.nodes.iter().filter(|node| node.line.is_some()) {
+            if node.is_behind_its_line() {
+                world.visitors.cut_off.insert(node.index);
+            } else if !world.net.is_cut(node.index, INTERNET) {
+                world.visitors.cut_off.remove(&node.index);
+            }
         }
     }
 
@@ -269,6 +298,7 @@ impl Plot {
                 restore_address(world, name);
                 self.without_address = None;
             }
+            Change::NewAddress { outage, lag } => _ = world.change_line(name, outage, lag),
             Change::TakeTurn
             | Change::EndTurn
             | Change::MaintOff
@@ -321,6 +351,29 @@ fn lost_address(world: &mut World) -> Vec<(Instant, usize, Change)> {
     changes
 }
 
+fn new_addresses(world: &mut World) -> Vec<(Instant, usize, Change)> {
+    let home = world.nodes.iter().position(|node| node.line.is_some()).expect("one has a host name");
+    let mut at = world.now;
+    let mut changes = Vec::new();
+    for _ in 0..=world.rng.below(3) {
+        at += world.rng.duration_below(mins(4));
+        let outage = secs([0, 0, 10, 40][world.rng.below(4)]);
+        let lag = world.rng.duration_below(mins(2));
+        changes.push((at, home, Change::NewAddress { outage, lag }));
+        at += outage;
+    }
+    changes
+}
+
+fn replacement(world: &mut World) -> Vec<(Instant, usize, Change)> {
+    let new = world.nodes.len() - 1;
+    let mut changes = vec![(world.now + world.rng.duration_below(mins(6)), new, Change::Start)];
+    if new > LISTED && world.rng.chance(0.7) {
+        changes.push((world.now + world.rng.duration_below(mins(6)), LISTED, Change::Crash(Down::Machine)));
+    }
+    changes
+}
+
 /// A fault and its repair. The other features are settings.
 fn fault_of(world: &mut World, feature: Feature) -> Option<(Change, Option<Change>)> {
     let choice = world.rng.below(3);
@@ -342,7 +395,9 @@ fn fault_of(world: &mut World, feature: Feature) -> Option<(Change, Option<Chang
         | Feature::Database
         | Feature::Standby
         | Feature::WrongCheck
-        | Feature::LostAddress => return None,
+        | Feature::LostAddress
+        | Feature::ChangingAddress
+        | Feature::Pool => return None,
     };
     Some((fault, Some(repair)))
 }

@@ -63,6 +63,7 @@ impl Writes {
                 has_just_lost_text && world.nodes.iter().any(Node::is_impaired),
             ),
             ("split", plot.apart.is_some()),
+            ("old address", world.nodes.iter().any(Node::is_behind_its_line)),
             ("turn", plot.in_turn == Some(0) || is_in_maintenance(plot, primary)),
             ("old copy", plot.behind.is_some_and(|(server, _)| server == 0)),
         ];

@@ -2,7 +2,7 @@
 
 use picored::agent::HandOverJob;
 use picored::control::children::marks::MarksMessage;
-use picored::control::children::proof::{FailingServer, SiteProof};
+use picored::control::children::proof::{FailingServer, SiteProof, WANTS_UPDATES};
 use picored::safety::hand_over::{Mark, Protection};
 use picored::safety::ranking::backup::Backup;
 
@@ -50,6 +50,9 @@ impl World {
             SiteProof { app: "web", protection, has_ever_worked: true, refuses_writes }.write(&mut output);
             for other in self.nodes.iter().filter(|other| other.lacks_relay && is_open(other)) {
                 FailingServer { name: &other.name }.write(&mut output);
+            }
+            if self.settings.listed.is_some() || self.nodes.iter().any(|node| node.line.is_some()) {
+                output += WANTS_UPDATES;
             }
         }
         let input = What::Input { node: index, life: node.life, input: Input::HandOver(job, output) };

@@ -43,10 +43,10 @@ pub fn settings(refuse: bool) -> Settings {
 }
 
 /// The file that the real program writes, with the simulator's witnesses. Its checks go to localhost, as behind NAT.
-fn init(refuse: bool) -> String {
+fn init(nodes: &str, refuse: bool) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_picored"))
         .args(["init", SITE, "--dns", "cloudflare", "--mail", "you@example.com"])
-        .args(["--nodes", "n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3"])
+        .args(["--nodes", nodes])
         .args(refuse.then_some("--refuse"))
         .output()
         .expect("cargo has built it");
@@ -76,7 +76,7 @@ fn the_settings_are_those_that_init_writes() {
         let settings = settings(refuse);
         let names = ["n1", "n2", "n3"].map(String::from);
         let simulated = settings.config(0, &names, first_address(0), &settings.timing);
-        let written = parse(&init(refuse));
+        let written = parse(&init("n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3", refuse));
         assert_eq!(simulated.apps, written.apps);
         assert_eq!(simulated.safety, written.safety);
         assert_eq!(without_programs(simulated.handlers), without_programs(written.handlers));
@@ -85,6 +85,19 @@ fn the_settings_are_those_that_init_writes() {
         assert_eq!(simulated.membership.members, written.membership.members);
         assert_eq!(simulated.membership.keys.keys.len(), written.membership.keys.keys.len());
     }
+}
+
+#[test]
+fn so_are_those_of_a_pool_with_a_host_name() {
+    let settings = Settings { listed: Some(2), hosts: vec![1], ..settings(false) };
+    let names = ["n1", "n2", "n3"].map(String::from);
+    let simulated = settings.config(0, &names, first_address(0), &settings.timing);
+
+    let file = init("n1=10.0.0.1,n2=home2.example.net", false);
+    let written = parse(&file.replacen(r#""nodes":"#, r#""pool": true, "nodes":"#, 1));
+    assert_eq!(simulated.safety, written.safety);
+    assert_eq!(simulated.membership.join, written.membership.join);
+    assert_eq!(simulated.membership.members, written.membership.members);
 }
 
 /// Goal: a node that has lost its state file refutes its suspicion in time, because `nodes` tells it whom to ask. One
