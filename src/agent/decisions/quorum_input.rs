@@ -5,10 +5,12 @@
 
 use crate::agent::{Agent, OwnApp};
 use crate::control::target_text;
+use crate::delivery::inputs::tag::{self, Availability, Tag};
 use crate::membership::{JoinEntry, Member, Membership, State};
 use crate::safety::ranking::Probe;
 use crate::safety::verify::{EndpointProbes, ProbeKey, Purpose};
 use crate::safety::voters::{View, Voter};
+use crate::tags::Name;
 use crate::time::Instant;
 
 impl Agent {
@@ -37,10 +39,26 @@ impl Agent {
             // Until the handlers have run once, the expected servers keep their votes even if they do not answer.
             first_run_done: !self.delivery.awaits_first_run(now),
             is_pool: self.rules.config.is_pool,
+            has_acting_peer: self.has_acting_peer_in_pool(),
             is_published: &|node| self.delivery.jobs().any(|(_, job)| job.record().has_address_of(node)),
         };
         self.rules.votes = self.rules.voters.update(now, &view);
     }
+
+    /// Whether another member of a pool offers to run a job. With `minority_delay` that proves no quorum.
+    fn has_acting_peer_in_pool(&self) -> bool {
+        if !self.rules.config.is_pool || self.rules.config.minority_delay.is_some() {
+            return false;
+        }
+        let mut peers = self.membership.members().filter(|member| member.name != self.identity.node);
+        peers.any(|peer| peer.state == State::Alive && peer.heard && offers_a_job(peer))
+    }
+}
+
+/// The tag of a job has an app in its key. That of an event handler has none, and may need no quorum.
+fn offers_a_job(member: &Member) -> bool {
+    let jobs = member.tags().each(Name::Handler).filter(|(key, _)| tag::split_key(key).1.is_some());
+    jobs.filter_map(|(_, value)| Tag::parse(value)).any(|job| job.state != Availability::Unable)
 }
 
 /// The combined result of probing all apps of the missing `node`. One answering app is enough, and the node counts as

@@ -139,6 +139,7 @@ impl Scene {
                 expected,
                 first_run_done,
                 is_pool: false,
+                has_acting_peer: false,
                 is_published: &|_| false,
             },
         )

@@ -7,7 +7,7 @@
 use std::rc::Rc;
 
 use super::name_list::{Names, has, insert, remove, without};
-use super::{View, Voter, Voters, Votes};
+use super::{View, Voters, Votes};
 
 impl Voters {
     /// Counts the votes. `self.seen` has the nodes that were ever seen alive, and `without` is the difference of two
@@ -63,11 +63,12 @@ impl Voters {
 
     /// The voters before the first stable majority: all expected or known nodes, except those that left or were forgotten.
     fn initial_voters(&self, view: &View<'_>) -> Names {
-        // A pool remembers many servers that are gone for good, so there a member votes only once it was seen alive.
-        let counts = |member: &&Voter<'_>| !member.left && (!view.is_pool || has(&self.seen, member.name));
-        let mut names =
-            Rc::new(view.members.iter().filter(counts).map(|member| member.name.clone()).collect());
-        let expected = view.expected.iter().map(|name| &**name);
+        // A pool remembers many servers that are gone for good. A peer's quorum shows that they are not the larger side of
+        // a split, so then only those vote that this node has seen alive.
+        let counts = |name: &str| !view.has_acting_peer || has(&self.seen, name);
+        let heard_of = view.members.iter().filter(|member| !member.left && counts(member.name));
+        let mut names = Rc::new(heard_of.map(|member| member.name.clone()).collect());
+        let expected = view.expected.iter().map(|name| &**name).filter(|name| counts(name));
         for name in expected.chain([view.me]) {
             insert(&mut names, name, None);
         }

@@ -32,8 +32,8 @@ pub const STABLE: Duration = Duration::from_secs(60);
 /// healthy nodes each see only half of their voters.
 pub const STABLE_GROWING: Duration = Duration::from_secs(30);
 
-/// In a pool, the same majority may never last for [`STABLE`]. There the voters are also renewed once any majority has
-/// lasted this long. It is long enough for gossip to suspect all servers on the other side of a split.
+/// In a pool, the same majority may never last for [`STABLE`]. There a member also loses its vote once it has been failed for
+/// this long, if any majority has lasted as long. That is long enough for gossip to suspect the other side of a split.
 pub const POOL_RENEWAL: Duration = Duration::from_secs(300);
 
 /// This node's list of voters, and what it needs to keep that list current.
@@ -54,7 +54,7 @@ pub struct Voters {
     /// Since when the same nodes have been alive, and those that are not suspected have been a majority. It is `None`
     /// without such a majority.
     stable_since: Option<Instant>,
-    /// Since when the unsuspected voters have been a majority, or when the voters of a pool were last renewed.
+    /// Since when the unsuspected voters have been a majority, or a peer in a pool has had a quorum.
     majority_since: Option<Instant>,
     /// When the voters change next, if nothing else happens.
     next_change_at: Option<Instant>,
@@ -103,7 +103,10 @@ impl Voters {
             self.dropped = Names::default();
             votes = self.count(view);
         }
-        self.majority_since = self.stable_since.and(self.majority_since.or(Some(now)));
+        // A member that was off for long may have only voters that are gone, so it relies on a peer's quorum. A half does
+        // not, because its nodes may act, and would turn each other into a majority.
+        let has_majority = self.stable_since.is_some() || (view.has_acting_peer && !votes.is_half());
+        self.majority_since = self.majority_since.or(Some(now)).filter(|_| has_majority);
         if view.is_pool && self.majority_since.is_some_and(|since| now.since(since) >= POOL_RENEWAL) {
             self.renew(now, view);
             votes = self.count(view);
@@ -140,9 +143,11 @@ impl Voters {
             is_recent(member) && self.has_vote(member.name) && has(&self.seen, member.name)
         };
         let voters = view.members.iter().filter(|member| member.alive || keeps_vote(member));
-        self.voters = Some(Rc::new(voters.map(|member| member.name.clone()).collect()));
+        let names = voters.map(|member| member.name);
+        if self.voters.as_ref().is_none_or(|old| !names.clone().eq(old.iter())) {
+            self.voters = Some(Rc::new(names.cloned().collect()));
+        }
         self.dropped = Names::default();
-        self.majority_since = Some(now);
     }
 
     /// How long the same majority must be alive before it becomes the voters.
@@ -171,7 +176,8 @@ impl Voters {
 
             self.returned.retain(|name| has(&self.alive, name));
             for name in without(&self.alive, &**before) {
-                if has(&self.seen, name) && !self.has_vote(name) {
+                // A pool may never be stable, so its new members do not wait either.
+                if (view.is_pool || has(&self.seen, name)) && !self.has_vote(name) {
                     self.returned.push(name.clone());
                 }
             }

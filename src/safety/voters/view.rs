@@ -18,6 +18,8 @@ pub struct View<'a> {
     pub first_run_done: bool,
     /// Set in a pool, whose unlisted members come and go.
     pub is_pool: bool,
+    /// Set in a pool while another unsuspected member offers to change DNS, which shows that it has a quorum.
+    pub has_acting_peer: bool,
     /// Whether a node has a published address. The list of voters also remembers which nodes were ever seen alive, and
     /// keeps a published node in that memory. Otherwise its address could not be removed, because a node does not
     /// remove servers that it has never seen.
