@@ -184,7 +184,10 @@ impl Agent {
             self.hand_over.test_soon(now);
         }
         // Members that this node finds while it starts did not just join.
-        if returned || self.rules.has_settled {
+        // A server with a changing address returns after each move. If that ends an alarm, delivery notices by itself.
+        let has_host = self.membership.member(node).is_some_and(|member| member.tags().has(Name::Host));
+        let is_news = if returned { !has_host } else { self.rules.has_settled };
+        if is_news {
             self.node_news(EventKind::NodeJoined, node);
         }
     }

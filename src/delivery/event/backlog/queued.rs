@@ -13,6 +13,7 @@ use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::world::World;
 use crate::delivery::runs::context::Pass;
+use crate::tags::Name;
 use crate::time::Instant;
 
 /// With `group`, a maintenance is reported in one message when it ends, unless it lasts longer than this.
@@ -25,6 +26,12 @@ const FIRST_QUORUM_WITHIN: Duration = Duration::from_secs(600);
 /// If a whole site is overloaded, or its pages lack the text that the check expects, the site's alarm says enough. With
 /// `group`, a server of that site only gets its own alarm once it has been down for this long.
 const INHIBITED_FOR: Duration = Duration::from_secs(120);
+
+/// With `group`, an alarm that a change of address may have caused waits this long. By then the line is back, and dynamic
+/// DNS has followed.
+const MOVE_TIME: Duration = Duration::from_secs(180);
+/// How long a server takes to notice that its own line is down, and that it has no quorum.
+const OWN_LINE_TIME: Duration = Duration::from_secs(30);
 
 /// An event in the backlog.
 pub struct Queued {
@@ -68,6 +75,9 @@ impl Queued {
     /// [`INHIBITED_FOR`], because its site's alarm already explains it. The alarm about a failed turn is never
     /// inhibited.
     fn fires_at(&self, world: &World<'_>, config: &Config) -> Instant {
+        if let Some(wait) = config.group.and_then(|_| wait_for_move(world, &self.event)) {
+            return self.pending_until.max(self.seen + wait);
+        }
         let is_inhibited = self.event.kind == EventKind::AppDown
             && !self.event.is_failed_turn()
             && config.group.is_some()
@@ -111,6 +121,20 @@ impl Queued {
     /// already, or if the event is *local*: known only to this node, like the loss of its quorum.
     pub(super) fn is_left_to_runner(&self) -> bool {
         !self.is_in_flight && !self.event.kind.is_local()
+    }
+}
+
+/// How long the alarm waits because a server with a host name causes it when its address changes.
+fn wait_for_move(world: &World<'_>, event: &Occurrence) -> Option<Duration> {
+    use EventKind::{AppUnreachable, NoQuorum, NodeFailed, WitnessFailing};
+    let has_host = |node: &str| world.member(node).is_some_and(|member| member.tags().has(Name::Host));
+    match event.kind {
+        NodeFailed | NoQuorum | WitnessFailing | AppUnreachable if has_host(&event.node) => Some(MOVE_TIME),
+        // While its line is down, such a server takes the others for failed.
+        NodeFailed if has_host(world.node) => {
+            Some(if world.lacks_quorum() { MOVE_TIME } else { OWN_LINE_TIME })
+        }
+        _ => None,
     }
 }
 
