@@ -13,6 +13,8 @@ use crate::view::is_private;
 const FORMER_MAX: usize = 32;
 /// For how many seconds resolvers may still have a former address in their caches.
 const CACHED_SECS: u64 = 600;
+/// If the server leaves an address within this many seconds of taking it, DNS is giving two answers by turns.
+const BRIEF_SECS: u64 = 30;
 
 /// The addresses that a server has and has had. A file beside the state file keeps them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -20,6 +22,8 @@ pub struct AddressMemory {
     /// The host name in the configuration. The file is ignored once that has another.
     pub host: String,
     pub addr: IpAddr,
+    /// When the server moved there, in Unix time. It is 0 before the first move.
+    since: u64,
     /// The addresses that the server has had before, oldest first.
     former: Vec<FormerAddress>,
 }
@@ -29,6 +33,8 @@ struct FormerAddress {
     addr: IpAddr,
     /// When the server left it, in Unix time.
     left_at: u64,
+    /// It was left within [`BRIEF_SECS`], so it may have been the right one.
+    was_brief: bool,
 }
 
 /// What this server gets when it requests its site at a public address.
@@ -45,11 +51,8 @@ pub enum SelfTest {
 impl AddressMemory {
     /// The memory of a server that uses `addr` now. The former addresses are those of `stored`.
     pub fn at(host: &str, addr: IpAddr, stored: Option<&Self>) -> Self {
-        Self {
-            host: host.into(),
-            addr,
-            former: stored.map(|memory| memory.former.clone()).unwrap_or_default(),
-        }
+        let (since, former) = stored.map(|memory| (memory.since, memory.former.clone())).unwrap_or_default();
+        Self { host: host.into(), addr, since, former }
     }
 
     /// Takes `found`, the answer from DNS. If the server has moved there, this records the move and returns the address.
@@ -75,7 +78,7 @@ impl AddressMemory {
         now: u64,
         self_test: &dyn Fn(IpAddr) -> SelfTest,
     ) -> Result<bool, String> {
-        let Self { host, addr, former } = self;
+        let Self { host, addr, former, .. } = self;
         if found == *addr {
             return Ok(false);
         }
@@ -85,10 +88,11 @@ impl AddressMemory {
             ));
         }
 
-        let left_at = former.iter().find(|former| former.addr == found).map(|former| former.left_at);
+        let earlier = former.iter().find(|former| former.addr == found);
         if has_peers {
             // A provider may assign a former address again. But soon after a move, the answer has come from a cache.
-            return Ok(left_at.is_none_or(|at| now.abs_diff(at) >= CACHED_SECS));
+            return Ok(earlier
+                .is_none_or(|earlier| earlier.was_brief || now.abs_diff(earlier.left_at) >= CACHED_SECS));
         }
 
         match self_test(found) {
@@ -96,17 +100,19 @@ impl AddressMemory {
             SelfTest::Stranger => {
                 Err(format!("{host} has the address {found}, but something else than the site answers there"))
             }
-            SelfTest::Silence => Ok(left_at.is_none() && self_test(*addr) != SelfTest::Site),
+            SelfTest::Silence => Ok(earlier.is_none() && self_test(*addr) != SelfTest::Site),
         }
     }
 
     fn record_move(&mut self, new: IpAddr, now: u64) {
         self.former.retain(|former| former.addr != new);
-        self.former.push(FormerAddress { addr: self.addr, left_at: now });
+        let was_brief = now.abs_diff(self.since) < BRIEF_SECS;
+        self.former.push(FormerAddress { addr: self.addr, left_at: now, was_brief });
         if self.former.len() > FORMER_MAX {
             self.former.remove(0);
         }
         self.addr = new;
+        self.since = now;
     }
 }
 
