@@ -165,7 +165,15 @@ impl NodeRules {
     ) -> Vec<WantedProbe> {
         let wanted = |(index, target): (usize, &Target)| {
             let (targets, healthy_peers) = (vec![target.clone()].into(), Vec::new().into());
-            WantedProbe { key: key(index), since, targets, healthy_peers, request: None, every }
+            WantedProbe {
+                key: key(index),
+                since,
+                targets,
+                healthy_peers,
+                request: None,
+                needs_reply: false,
+                every,
+            }
         };
         self.config.witness.iter().enumerate().map(wanted).collect()
     }

@@ -37,9 +37,11 @@ impl Observer {
         Some(outside::tag(servers.as_deref()?, addresses, removed))
     }
 
-    /// Whether the observers cannot reach most servers, so that the port counts as closed on purpose.
+    /// Whether the observers cannot reach most servers, so that the port counts as closed on purpose. This node must have
+    /// found one closed itself, because in a pair the only report so far may be the one about this node.
     pub fn is_closed_by_choice(&self) -> bool {
-        self.0.as_ref().is_some_and(|known| known.reports.is_closed_by_choice())
+        let Some(Observations { servers, reports, .. }) = self.0.as_deref() else { return false };
+        reports.is_closed_by_choice() && servers.iter().flatten().any(|server| server.failing_since.is_some())
     }
 
     /// The servers that the rule keeps out of DNS. A removed server is not listed if no node other than itself can

@@ -52,7 +52,15 @@ pub fn server_probes(
         let targets = addrs.take(OTHER_ADDRESSES_MAX).map(|addr| endpoint(outside, verify, *addr));
         let targets = Vec::from_iter(targets).into();
         let key = ProbeKey::node(&app.name, &instance.node, Purpose::OtherServers);
-        WantedProbe { key, since, targets, healthy_peers: Vec::new().into(), request: None, every }
+        WantedProbe {
+            key,
+            since,
+            targets,
+            healthy_peers: Vec::new().into(),
+            request: None,
+            needs_reply: false,
+            every,
+        }
     });
     [first, second.filter(|probe| !probe.targets.is_empty())]
 }
@@ -85,7 +93,8 @@ fn as_observed(
         observation.interval(&outside, own.policy.hold_up)
     };
 
-    let mut probe = WantedProbe { since: observation.since, every, ..probe };
+    let mut probe =
+        WantedProbe { since: observation.since, every, needs_reply: observation.is_proof, ..probe };
     // With `auto`, only connect to the port. There is then no response to compare with those of healthy peers.
     if outside.is_auto && !observation.is_proof {
         probe.request = None;

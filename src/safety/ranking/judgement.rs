@@ -132,6 +132,11 @@ impl Instance {
         self.verdict() == Verdict::Down && is_open
     }
 
+    /// Whether the server's `publish` has a host name.
+    pub fn has_changing_address(&self) -> bool {
+        self.addressing != Addressing::Fixed
+    }
+
     /// Whether the server has announced that it has lost its address, or has yet to prove it. Someone else may have it.
     pub(super) fn has_lost_address(&self) -> bool {
         self.report.finding == Some(Verdict::Unreachable) || self.addressing == Addressing::Unproven

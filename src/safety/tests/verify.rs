@@ -20,6 +20,7 @@ fn wanted(node: &str, since: u64, addrs: u8) -> WantedProbe {
         targets,
         healthy_peers: vec![].into(),
         request: None,
+        needs_reply: false,
         every: VERIFY_EVERY,
     }
 }
@@ -211,6 +212,7 @@ fn a_witness_answer_ages_and_a_shorter_interval_counts_from_the_last_probe() {
             targets,
             healthy_peers: vec![].into(),
             request: None,
+            needs_reply: false,
             every: Duration::from_secs(every),
         }
     };
@@ -268,6 +270,7 @@ fn a_witness_that_could_not_be_asked_is_not_silent() {
             targets,
             healthy_peers: vec![].into(),
             request: None,
+            needs_reply: false,
             every,
         }],
     );

@@ -23,6 +23,9 @@ pub struct WantedProbe {
     /// The request that all addresses get. If it is set, `targets` and `healthy_peers` have only addresses and ports.
     /// Storing the request in each of them would take 2 KB per site.
     pub request: Option<Rc<Verify>>,
+    /// Set if a stranger may have the address. An HTTPS request that fails at an open port then counts as no answer, even
+    /// if no healthy server does better.
+    pub needs_reply: bool,
     /// The interval between two probes.
     pub every: Duration,
 }

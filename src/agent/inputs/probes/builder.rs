@@ -30,7 +30,11 @@ impl ProbeBuilder<'_> {
         // In an overload, a failed member's probe stands in for its checks too, so it gets the same interval.
         let is_under_load = purpose == Purpose::Failed && self.own.memory.is_overloaded;
         let every = if is_untried || is_under_load { UNTRIED_EVERY } else { probe.every };
-        (!probe.targets.is_empty()).then_some(WantedProbe { every, ..probe })
+        (!probe.targets.is_empty()).then_some(WantedProbe {
+            every,
+            needs_reply: instance.has_changing_address(),
+            ..probe
+        })
     }
 
     /// The probe of an address that a failed member seems to have left.
@@ -57,7 +61,15 @@ impl ProbeBuilder<'_> {
             healthy_addrs(app, me).map(|addr| verify.port_at(addr)).filter(|peer| !targets.contains(peer));
         let healthy_peers = Vec::from_iter(peers.take(HEALTHY_PEERS_MAX)).into();
         let request = Some(verify.clone());
-        Some(WantedProbe { key, since, targets: targets.into(), healthy_peers, request, every: VERIFY_EVERY })
+        Some(WantedProbe {
+            key,
+            since,
+            targets: targets.into(),
+            healthy_peers,
+            request,
+            needs_reply: false,
+            every: VERIFY_EVERY,
+        })
     }
 }
 
