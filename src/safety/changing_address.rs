@@ -33,7 +33,7 @@ struct FormerAddress {
     addr: IpAddr,
     /// When the server left it, in Unix time.
     left_at: u64,
-    /// It was left within [`BRIEF_SECS`], so it may have been the right one.
+    /// It was left within [`BRIEF_SECS`], or for such an address, so it may have been the right one.
     was_brief: bool,
 }
 
@@ -105,8 +105,9 @@ impl AddressMemory {
     }
 
     fn record_move(&mut self, new: IpAddr, now: u64) {
+        let is_by_turns = self.former.iter().any(|former| former.addr == new && former.was_brief);
+        let was_brief = is_by_turns || now.abs_diff(self.since) < BRIEF_SECS;
         self.former.retain(|former| former.addr != new);
-        let was_brief = now.abs_diff(self.since) < BRIEF_SECS;
         self.former.push(FormerAddress { addr: self.addr, left_at: now, was_brief });
         if self.former.len() > FORMER_MAX {
             self.former.remove(0);

@@ -35,8 +35,8 @@ impl Agent {
         // The first look-up comes at once, because the address may have changed while picored was not running.
         let Some(ended_at) = self.address_search.ended_at else { return Some(self.lateness.last_input) };
 
-        let is_unproven = self.identity.admission == Admission::Awaited && !self.membership.was_pinged();
-        let is_unreached = self.membership.lost_address().is_some() || is_unproven;
+        let is_unreached =
+            self.membership.lost_address().is_some() || self.identity.admission == Admission::Awaited;
         // The peers do not notice a change if gossip uses another address, as in a VPN.
         let is_unknown = !self.has_heard_peer() || self.identity.advertise.ip() != addr;
         let pause = match (is_unreached, is_unknown) {
