@@ -87,6 +87,20 @@ fn the_settings_are_those_that_init_writes() {
     }
 }
 
+#[test]
+fn so_are_those_of_a_pool_with_a_host_name() {
+    let settings = Settings { listed: Some(3), hosts: vec![1], ..settings(false) };
+    let names = ["n1", "n2", "n3", "n4"].map(String::from);
+    let simulated = settings.config(0, &names, first_address(0), &settings.timing);
+
+    // `init` would look the name up.
+    let file = init(false).replace("10.0.0.2", "home2.example.net");
+    let written = parse(&file.replacen(r#""nodes":"#, r#""pool": true, "nodes":"#, 1));
+    assert_eq!(simulated.safety, written.safety);
+    assert_eq!(simulated.membership.join, written.membership.join);
+    assert_eq!(simulated.membership.members, written.membership.members);
+}
+
 /// Goal: a node that has lost its state file refutes its suspicion in time, because `nodes` tells it whom to ask. One
 /// that knows nobody has to wait for a probe, which may come too late.
 #[test]

@@ -14,6 +14,7 @@ use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::world::World;
 use crate::delivery::records::alert_log::AlertLog;
 use crate::delivery::runs::context::Pass;
+use crate::tags::Name;
 use crate::time::Instant;
 
 /// With `group`, a maintenance is reported in one message when it ends, unless it lasts longer than this.
@@ -29,6 +30,12 @@ const INHIBITED_FOR: Duration = Duration::from_secs(120);
 
 /// How long a site must be low on spares to get an alarm. Servers that reboot together are back by then.
 const SPARES_LOW_FOR: Duration = Duration::from_secs(300);
+
+/// With `group`, an alarm that a change of address may have caused waits this long. By then the line is back, and dynamic
+/// DNS has followed.
+const MOVE_TIME: Duration = Duration::from_secs(180);
+/// How long a server takes to notice that its own line is down, and that it has no quorum.
+const OWN_LINE_TIME: Duration = Duration::from_secs(30);
 
 /// An event in the backlog.
 pub struct Queued {
@@ -72,6 +79,9 @@ impl Queued {
     /// [`INHIBITED_FOR`], because its site's alarm already explains it. The alarm about a failed turn is never
     /// inhibited.
     fn fires_at(&self, world: &World<'_>, config: &Config) -> Instant {
+        if let Some(wait) = config.group.and_then(|_| wait_for_move(world, &self.event)) {
+            return self.pending_until.max(self.seen + wait);
+        }
         let is_inhibited = self.event.kind == EventKind::AppDown
             && !self.event.is_failed_turn()
             && config.group.is_some()
@@ -115,6 +125,20 @@ impl Queued {
     /// already, or if the event is *local*: known only to this node, like the loss of its quorum.
     pub(super) fn is_left_to_runner(&self) -> bool {
         !self.is_in_flight && !self.event.kind.is_local()
+    }
+}
+
+/// How long the alarm waits because a server with a host name causes it when its address changes.
+fn wait_for_move(world: &World<'_>, event: &Occurrence) -> Option<Duration> {
+    use EventKind::{AppUnreachable, NoQuorum, NodeFailed, WitnessFailing};
+    let has_host = |node: &str| world.member(node).is_some_and(|member| member.tags().has(Name::Host));
+    match event.kind {
+        NodeFailed | NoQuorum | WitnessFailing | AppUnreachable if has_host(&event.node) => Some(MOVE_TIME),
+        // While its line is down, such a server takes the others for failed.
+        NodeFailed if has_host(world.node) => {
+            Some(if world.lacks_quorum() { MOVE_TIME } else { OWN_LINE_TIME })
+        }
+        _ => None,
     }
 }
 
