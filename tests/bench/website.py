@@ -102,9 +102,12 @@ class Website:
             self._daemon(i).ask("reload")
         self.check_running()
         if self.setup.failover == "picored":
-            code, text = self._daemon(1).ask("status")
-            if code != 0:
-                raise Trouble(f"{self.label}: picored is not well after its start: {text}")
+            # The reload has only started the test of the hand-over.
+            deadline = time.monotonic() + 10
+            while (status := self._daemon(1).ask("status"))[0] != 0:
+                if time.monotonic() > deadline:
+                    raise Trouble(f"{self.label}: picored is not well after its start: {status[1]}")
+                time.sleep(0.5)
 
     def check_running(self) -> None:
         for (program, i), process in self.processes.items():
