@@ -102,8 +102,8 @@ class Website:
             self._daemon(i).ask("reload")
         self.check_running()
         if self.setup.failover == "picored":
-            # The reload has only started the test of the hand-over.
-            deadline = time.monotonic() + 10
+            # The reload has only started the test of the hand-over. If that fails, it is repeated within a minute.
+            deadline = time.monotonic() + 90
             while (status := self._daemon(1).ask("status"))[0] != 0:
                 if time.monotonic() > deadline:
                     raise Trouble(f"{self.label}: picored is not well after its start: {status[1]}")
