@@ -65,7 +65,9 @@ pub fn entry_by_hint<'a>(
     server: &LocalServer,
     in_file: Option<&str>,
 ) -> Option<&'a config::Server> {
-    let by_host_name = listed(config).find(|entry| Target::are_alike(&entry.name, &server.facts.host_name));
+    let host_name = &server.facts.host_name;
+    let by_host_name =
+        listed(config).find(|entry| *entry.name == **host_name || Target::are_alike(&entry.name, host_name));
     let by_file = listed(config).find(|entry| Some(&*entry.name) == in_file);
     by_host_name
         .into_iter()
