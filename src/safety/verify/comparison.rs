@@ -18,6 +18,8 @@ pub(super) struct Comparison {
     has_passed: bool,
     /// The probed node has sent a page without the expected text.
     lacks_text: bool,
+    /// An HTTPS request to the probed node has failed before its timeout, as it does for a stranger's certificate.
+    was_refused: bool,
     /// How many healthy servers have been asked. While this is 0, outcomes are the probed node's own.
     pub(super) peers_asked: usize,
     /// A healthy server answered differently.
@@ -73,7 +75,10 @@ impl Comparison {
             // This machine could not start the request. If it was meant for the probed node, that node's open port
             // counts as serving. If it was meant for a healthy server, it shows nothing.
             _ if !outcome.was_tried() => self.is_asking_node(),
-            Outcome::Fail(_) | Outcome::Closed(_) => self.handle_no_https_reply(),
+            Outcome::Fail(_) | Outcome::Closed(_) => {
+                self.was_refused |= self.is_asking_node();
+                self.handle_no_https_reply()
+            }
             answer => self.handle(answer),
         }
     }
@@ -116,6 +121,11 @@ impl Comparison {
     /// Whether the probed node's port was open, but no HTTPS request got a reply.
     pub(super) fn is_only_open(&self) -> bool {
         self.has_unexpected_answer() && !self.has_unexpected_reply() && !self.has_passed
+    }
+
+    /// Whether no HTTPS request got a reply, and one of them has failed in another way than by a timeout.
+    pub(super) fn was_only_refused(&self) -> bool {
+        self.is_only_open() && self.was_refused
     }
 
     /// Whether the probed node has sent a page without the expected text, and none with it.

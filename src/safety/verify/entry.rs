@@ -148,7 +148,7 @@ impl ProbeEntry {
             return self.end_without_result(now, began);
         }
 
-        let answered = answered && !(self.wanted.needs_reply && comparison.is_only_open());
+        let answered = answered && !(self.wanted.needs_reply && comparison.was_only_refused());
         self.set_result(LastProbe { began, ended: now, answered });
         self.was_only_open = comparison.is_only_open();
         self.shared_error = comparison.peer_shares_error;

@@ -24,7 +24,7 @@ pub struct WantedProbe {
     /// Storing the request in each of them would take 2 KB per site.
     pub request: Option<Rc<Verify>>,
     /// Set if a stranger may have the address. An HTTPS request that fails at an open port then counts as no answer, even
-    /// if no healthy server does better.
+    /// if no healthy server does better. A timeout is compared as usual, because all servers may be slow.
     pub needs_reply: bool,
     /// The interval between two probes.
     pub every: Duration,
