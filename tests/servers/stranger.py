@@ -1,4 +1,4 @@
-"""Somebody else's web server. It answers every request, and prints the address, the path and the header Picored-Step."""
+"""Somebody else's web server. It answers every request, and prints its address, path and header Picored-Step."""
 
 import http.server
 import ssl
