@@ -380,8 +380,12 @@ impl Case<'_> {
                 return;
             }
         }
-        // No rule keeps a forgotten node.
-        let mut removed = self.removed.iter().filter(|addr| !world.forgotten.contains(addr));
+        // No rule keeps a forgotten node, or an address that its line has given up.
+        let is_given_up = |addr: IpAddr| {
+            world.nodes.iter().any(|node| node.line.is_some() && node.had(addr) && !node.publishes(addr))
+        };
+        let mut removed =
+            self.removed.iter().filter(|addr| !world.forgotten.contains(addr) && !is_given_up(**addr));
         assert!(removed.next().is_none() || good >= needed, "{}", world.blame(&what));
     }
 
