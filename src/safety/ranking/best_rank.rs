@@ -22,7 +22,8 @@ impl Chooser<'_> {
 
         // The candidates have the best verdict, and have announced themselves that they are down.
         let is_best = |server: &&Instance| server.verdict() == verdict && server.app == AppState::Down;
-        let mut best = Vec::from_iter(self.instances.iter().filter(is_best));
+        let mut best =
+            Vec::from_iter(self.instances.iter().filter(is_best).filter(|server| !is_cut_off(server)));
         let candidates = best.len();
         // Case `outage-old-copy`: a server that lacks the newest release (`is_behind`) is not added if a candidate has
         // that release. It stays if it is already published.
@@ -36,7 +37,8 @@ impl Chooser<'_> {
 
         // A worse server is removed if it has no reason to stay, and the best ones are enough without it.
         let mut gone = Vec::new();
-        for worse in self.instances.iter().filter(|server| server.verdict().rank() > verdict.rank()) {
+        let is_worse = |server: &&Instance| server.verdict().rank() > verdict.rank() || is_cut_off(server);
+        for worse in self.instances.iter().filter(is_worse) {
             if !self.stays_beside_best(worse, has_all_best)
                 && can_do_without(worse, self.instances, self.policy, &|other| best.contains(&other))
             {
@@ -52,15 +54,21 @@ impl Chooser<'_> {
     /// The verdict of the servers that should be added. Returns `None` if some server has a better rank than
     /// `Mismatch`, because it may still serve, or be about to.
     fn best_verdict(&self, published: &[Address]) -> Option<Verdict> {
-        let in_dns = Vec::from_iter(self.instances.iter().filter(|server| server.is_in(published)));
+        // A server that has moved is still published, under its old address.
+        let is_published = |server: &&Instance| {
+            server.is_in(published)
+                || (is_cut_off(server) && published.iter().any(|address| address.node == server.node))
+        };
+        let in_dns = Vec::from_iter(self.instances.iter().filter(is_published));
         // Case `excluded-serves`: nothing changes while a published server in maintenance may still serve.
         if in_dns.iter().any(|server| server.may_serve_though_excluded()) {
             return None;
         }
 
-        let are_all_down =
-            !in_dns.is_empty() && in_dns.iter().all(|server| server.verdict() == Verdict::Down);
-        match self.instances.iter().map(|server| server.verdict().rank()).min()? {
+        let is_down = |server: &&Instance| server.verdict() == Verdict::Down || is_cut_off(server);
+        let are_all_down = !in_dns.is_empty() && in_dns.iter().all(is_down);
+        let reachable = self.instances.iter().filter(|server| !is_cut_off(server));
+        match reachable.map(|server| server.verdict().rank()).min()? {
             Rank::Mismatch => Some(Verdict::Mismatch),
             // Case `rank-failing`: servers that give errors replace those that do not answer.
             Rank::Failing => Some(Verdict::Failing),
@@ -86,4 +94,10 @@ impl Chooser<'_> {
         // the others. A server without a working picored stays while it answers this node's probes.
         worse.is_kept_by_probe() || (worse.may_only_hang() && has_all_best)
     }
+}
+
+/// Whether the server is down, and has lost its changing address or not proved the new one. However its app fails,
+/// its visitors may reach a stranger, so every other server is better.
+fn is_cut_off(server: &Instance) -> bool {
+    server.app == AppState::Down && server.has_changing_address() && server.has_lost_address()
 }
