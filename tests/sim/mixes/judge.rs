@@ -138,12 +138,16 @@ impl Judge {
         // A free place is only for a well server.
         let seems_no_better = at_worst >= kept.map_or(Quality::Impaired, |kept| quality(world, kept));
 
+        // A new address is published only once the site has answered there.
+        let has_moved = out.line.is_some() && out.addresses.first() != Some(&out.public_ip());
+
         let excuses = [
             ("no quorum", !can_act(world, plot)),
             ("half delay", self.half_since.is_some_and(|at| world.now < at + HALF_WAIT_MAX)),
             ("not heard", !is_heard(plot, out)),
             ("turn", self.in_turn == Some(out.index)),
             ("old copy", is_old && seems_no_better),
+            ("errors at a new address", has_moved && quality(world, out) == Quality::Errors),
             ("slow after a hang", out.may_seem_to_hang(world.now)),
             ("recently impaired", seems_no_better),
             ("other not proven worse", kept.is_some_and(|kept| self.at_best(world, plot, kept) <= at_worst)),
