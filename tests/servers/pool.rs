@@ -303,7 +303,8 @@ fn assert_is_calm(screen: &str) {
         assert!(!screen.contains(alarming), "it says {alarming}");
     }
     let mut notes = screen.lines().filter(|line| line.starts_with("  note  "));
-    assert!(notes.all(|note| note.contains("the placeholder example.com")));
+    // A pool without `publish_max` is told the limits of a DNS answer and of the relay.
+    assert!(notes.all(|note| note.contains("the placeholder example.com") || note.contains("any number of")));
 }
 
 fn name_of(server: &Machine) -> String {
