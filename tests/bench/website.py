@@ -102,8 +102,8 @@ class Website:
             self._daemon(i).ask("reload")
         self.check_running()
         if self.setup.failover == "picored":
-            # The reload has only started the test of the hand-over. If that fails, it is repeated within a minute.
-            deadline = time.monotonic() + 90
+            # The reload has only started the test of the hand-over.
+            deadline = time.monotonic() + 10
             while (status := self._daemon(1).ask("status"))[0] != 0:
                 if time.monotonic() > deadline:
                     raise Trouble(f"{self.label}: picored is not well after its start: {status[1]}")
@@ -262,7 +262,8 @@ class Website:
     def _nginx(self, i: int) -> list[str]:
         """Port 80 is for gdnsd, whose check has no TLS, and for the light visitors of traffic.py."""
         line = f"include {self.folder}/n{i}/picored-web/nginx.conf;" if self.setup.hand_over else ""
-        http = f"""ssl_protocols TLSv1.2 TLSv1.3; add_header Client-Port $remote_port;
+        # A request that was handed over has no port. nginx would drop an empty header, and picored would warn of that.
+        http = f"""ssl_protocols TLSv1.2 TLSv1.3; add_header Client-Port :$remote_port;
             server {{
                 {line} listen 80; listen 443 ssl http2; {self.nginx_certificate()}
                 location / {{ proxy_pass http://127.0.0.1:{application.PORT}; }}
