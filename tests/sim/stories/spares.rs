@@ -247,7 +247,8 @@ fn a_server_that_restarts_while_a_spare_is_dead_has_no_warning() {
 
 #[test]
 fn other_clusters_and_scripts_hear_of_every_server() {
-    let unchanged: [(usize, fn(&mut Settings)); 5] = [
+    type Edit = fn(&mut Settings);
+    let unchanged: [(usize, Edit); 5] = [
         (8, |_| {}),
         (9, |settings| settings.backup = None),
         (9, |settings| settings.backup = Some(Backup::new(1, Vec::new()))),
