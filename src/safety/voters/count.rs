@@ -7,7 +7,7 @@
 use std::rc::Rc;
 
 use super::name_list::{Names, has, insert, remove, without};
-use super::{View, Voters, Votes};
+use super::{View, Voter, Voters, Votes};
 
 impl Voters {
     /// Counts the votes. `self.seen` has the nodes that were ever seen alive, and `without` is the difference of two
@@ -75,6 +75,21 @@ impl Voters {
         for name in self.dropped.iter() {
             remove(&mut names, name);
         }
+
+        // The live members that are not listed may all have joined during the split, and must not outvote its larger side.
+        if self.may_have_joined_a_minority(view) {
+            let is_listed = |name: &str| view.expected.iter().any(|expected| **expected == *name);
+            for name in self.alive.iter().filter(|name| !is_listed(name)) {
+                remove(&mut names, name);
+            }
+        }
         names
+    }
+
+    /// Whether this node may have joined the smaller side of a split pool: members had failed before it came, and no peer
+    /// has a quorum.
+    fn may_have_joined_a_minority(&self, view: &View<'_>) -> bool {
+        let was_missed = |member: &Voter<'_>| !member.left && !has(&self.seen, member.name);
+        view.is_pool && !view.has_acting_peer && view.members.iter().any(was_missed)
     }
 }

@@ -205,6 +205,25 @@ fn a_newcomer_on_the_smaller_side_of_a_split_does_not_act() {
     });
 }
 
+/// They come once the split has been noticed. Before that, the smaller side still has a quorum, and gives them votes.
+#[test]
+fn several_newcomers_do_not_outvote_the_larger_side_of_a_split() {
+    for_seeds(6, |seed| {
+        let mut world = with_three_places(unstarted(seed, 2, 7));
+        let new = [(); 3].map(|()| order_server(&mut world));
+        world.partition(&["n1", "n2", "n3", &new[0], &new[1], &new[2]]);
+        world.run_for(secs(45 + 30 * (seed % 6)));
+
+        for name in &new {
+            world.start(name);
+        }
+        world.run_for(secs(30));
+        let acting = world.run_until(mins(15), |world| new.iter().any(|name| acts(world, name)));
+        assert_eq!(acting, None, "{}", world.blame("a newcomer acts"));
+        assert!(acts(&world, "n7"));
+    });
+}
+
 #[test]
 fn a_dead_member_is_forgotten_but_a_listed_server_is_not() {
     for_seeds(2, |seed| {
