@@ -7,6 +7,7 @@ use core::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::encoding::names::names;
 use crate::view::is_private;
 
 /// How many former addresses are remembered.
@@ -37,6 +38,18 @@ struct FormerAddress {
     was_brief: bool,
 }
 
+names! {
+    /// What the other servers can tell about this server's address.
+    pub enum PeerView {
+        /// No other server runs, so nobody could test a new address before it is published.
+        Alone = "alone",
+        /// Another server runs.
+        Watched = "watched",
+        /// Another server runs, and has found that the current address no longer leads here.
+        Lost = "lost",
+    }
+}
+
 /// What this server gets when it requests its site at a public address.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum SelfTest {
@@ -60,11 +73,11 @@ impl AddressMemory {
     pub fn follow(
         &mut self,
         found: IpAddr,
-        has_peers: bool,
+        peers: PeerView,
         now: u64,
         self_test: &dyn Fn(IpAddr) -> SelfTest,
     ) -> Result<Option<IpAddr>, String> {
-        if !self.has_moved(found, has_peers, now, self_test)? {
+        if !self.has_moved(found, peers, now, self_test)? {
             return Ok(None);
         }
         self.record_move(found, now);
@@ -74,7 +87,7 @@ impl AddressMemory {
     fn has_moved(
         &self,
         found: IpAddr,
-        has_peers: bool,
+        peers: PeerView,
         now: u64,
         self_test: &dyn Fn(IpAddr) -> SelfTest,
     ) -> Result<bool, String> {
@@ -89,7 +102,11 @@ impl AddressMemory {
         }
 
         let earlier = former.iter().find(|former| former.addr == found);
-        if has_peers {
+        // A lost address is worth nothing. But just after a move, the peers may not know the new one yet.
+        if peers == PeerView::Lost && now.abs_diff(self.since) >= BRIEF_SECS {
+            return Ok(true);
+        }
+        if peers != PeerView::Alone {
             // A provider may assign a former address again. But soon after a move, the answer has come from a cache.
             return Ok(earlier
                 .is_none_or(|earlier| earlier.was_brief || now.abs_diff(earlier.left_at) >= CACHED_SECS));
@@ -100,7 +117,12 @@ impl AddressMemory {
             SelfTest::Stranger => {
                 Err(format!("{host} has the address {found}, but something else than the site answers there"))
             }
-            SelfTest::Silence => Ok(earlier.is_none() && self_test(*addr) != SelfTest::Site),
+            SelfTest::Silence if self_test(*addr) == SelfTest::Site => Ok(false),
+            SelfTest::Silence if earlier.is_none() => Ok(true),
+            SelfTest::Silence => Err(format!(
+                "{host} has {found} again, which may be an outdated answer, and no other server can test it; \
+                 if it is right, delete /var/lib/picored/state.json.address and run `picored restart`"
+            )),
         }
     }
 
@@ -119,6 +141,7 @@ impl AddressMemory {
 
 #[cfg(test)]
 mod tests {
+    use super::PeerView::{Alone, Lost, Watched};
     use super::SelfTest::{Silence, Site, Stranger};
     use super::*;
 
@@ -127,36 +150,43 @@ mod tests {
     const NEW: &str = "198.51.100.3";
 
     /// The decision `secs` after a move from `OLD` to `CURRENT`. `tests` are the results at `found` and at `CURRENT`.
-    fn decide(found: &str, has_peers: bool, secs: u64, tests: [SelfTest; 2]) -> Result<bool, String> {
+    fn decide(found: &str, peers: PeerView, secs: u64, tests: [SelfTest; 2]) -> Result<bool, String> {
         let mut memory = AddressMemory::at("home.example.net", OLD.parse().unwrap(), None);
         memory.record_move(CURRENT.parse().unwrap(), 1_000);
         let self_test = |addr| tests[usize::from(addr == memory.addr)];
-        memory.has_moved(found.parse().unwrap(), has_peers, 1_000 + secs, &self_test)
+        memory.has_moved(found.parse().unwrap(), peers, 1_000 + secs, &self_test)
     }
 
     #[test]
     fn with_peers_it_tries_any_address_that_is_not_from_a_cache() {
         for (found, secs, moves) in [(CURRENT, 0, false), (NEW, 0, true), (OLD, 599, false), (OLD, 600, true)]
         {
-            assert_eq!(decide(found, true, secs, [Silence; 2]), Ok(moves), "{found} after {secs} s");
+            assert_eq!(decide(found, Watched, secs, [Silence; 2]), Ok(moves), "{found} after {secs} s");
         }
     }
 
     #[test]
+    fn it_leaves_a_lost_address_for_any_other() {
+        assert_eq!(decide(OLD, Lost, 29, [Silence; 2]), Ok(false));
+        assert_eq!(decide(OLD, Lost, 30, [Silence; 2]), Ok(true));
+    }
+
+    #[test]
     fn alone_it_returns_to_a_former_address_only_if_the_site_answers_there() {
-        assert_eq!(decide(OLD, false, 86_400, [Silence; 2]), Ok(false));
-        assert_eq!(decide(OLD, false, 0, [Site, Silence]), Ok(true));
+        assert!(decide(OLD, Alone, 86_400, [Silence; 2]).is_err());
+        assert_eq!(decide(OLD, Alone, 86_400, [Silence, Site]), Ok(false));
+        assert_eq!(decide(OLD, Alone, 0, [Site, Silence]), Ok(true));
     }
 
     #[test]
     fn alone_it_takes_a_new_address_unless_a_test_speaks_against_it() {
-        assert_eq!(decide(NEW, false, 0, [Silence, Stranger]), Ok(true));
-        assert_eq!(decide(NEW, false, 0, [Silence, Site]), Ok(false));
-        assert!(decide(NEW, false, 0, [Stranger, Silence]).is_err());
+        assert_eq!(decide(NEW, Alone, 0, [Silence, Stranger]), Ok(true));
+        assert_eq!(decide(NEW, Alone, 0, [Silence, Site]), Ok(false));
+        assert!(decide(NEW, Alone, 0, [Stranger, Silence]).is_err());
     }
 
     #[test]
     fn the_routers_own_answer_for_its_network_is_refused() {
-        assert!(decide("192.168.1.20", true, 0, [Site; 2]).is_err());
+        assert!(decide("192.168.1.20", Watched, 0, [Site; 2]).is_err());
     }
 }

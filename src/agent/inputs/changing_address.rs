@@ -10,6 +10,7 @@ use crate::agent::inputs::admission::Admission;
 use crate::agent::logging::events::Event;
 use crate::agent::{Action, Agent, LogEvent, UpkeepJob};
 use crate::control::children::upkeep::AddressQuestion;
+use crate::safety::changing_address::PeerView;
 use crate::time::Instant;
 
 /// The pause between look-ups while the peers do not reach this server at its address.
@@ -53,7 +54,7 @@ impl Agent {
         match self.next_address_search() {
             Some(at) if at <= now => {
                 self.address_search.is_running = true;
-                let question = AddressQuestion { current, has_peers: self.has_heard_peer() };
+                let question = AddressQuestion { current, peers: self.peer_view() };
                 self.actions
                     .push_back(Action::Upkeep { job: UpkeepJob::Locate, input: question.to_string() });
             }
@@ -79,6 +80,14 @@ impl Agent {
             self.emit(event.with("old", &old.to_string()).with("new", &new.to_string()));
             // If picored cannot restart now, the next look-up finds the same address again.
             let _ = self.begin_restart(now);
+        }
+    }
+
+    fn peer_view(&self) -> PeerView {
+        match (self.has_heard_peer(), self.membership.lost_address()) {
+            (false, _) => PeerView::Alone,
+            (true, None) => PeerView::Watched,
+            (true, Some(_)) => PeerView::Lost,
         }
     }
 

@@ -3,27 +3,26 @@
 use core::fmt;
 use core::net::IpAddr;
 
+use crate::safety::changing_address::PeerView;
+
 /// The input of the child that looks for this server's new address. If the child finds one, it prints only that address.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct AddressQuestion {
     /// The address that the daemon uses now.
     pub current: IpAddr,
-    /// Set if another server runs, and so can test a new address before it is published.
-    pub has_peers: bool,
+    pub peers: PeerView,
 }
-
-const ALONE: &str = " alone";
 
 impl AddressQuestion {
     pub fn read(text: &str) -> Option<Self> {
-        let current = text.trim_end_matches(ALONE).parse().ok()?;
-        Some(Self { current, has_peers: !text.ends_with(ALONE) })
+        let (current, peers) = text.split_once(' ')?;
+        Some(Self { current: current.parse().ok()?, peers: PeerView::parse(peers)? })
     }
 }
 
 impl fmt::Display for AddressQuestion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.current, if self.has_peers { "" } else { ALONE })
+        write!(f, "{} {}", self.current, self.peers.as_str())
     }
 }
 
@@ -67,8 +66,8 @@ mod tests {
 
     #[test]
     fn both_messages_read_back() {
-        for (current, has_peers) in [("198.51.100.7", true), ("2001:db8::e", false)] {
-            let question = AddressQuestion { current: current.parse().unwrap(), has_peers };
+        for (current, peers) in [("198.51.100.7", PeerView::Lost), ("2001:db8::e", PeerView::Alone)] {
+            let question = AddressQuestion { current: current.parse().unwrap(), peers };
             assert_eq!(AddressQuestion::read(&question.to_string()), Some(question));
         }
         let outdated = WebFilesState::Outdated("nginx has refused them".into());

@@ -30,7 +30,7 @@ pub fn run(path: &Path, question: AddressQuestion) -> Result<Option<IpAddr>, Str
     let now = clock::unix_now().as_secs();
 
     let result = look_up_host(host)
-        .and_then(|found| memory.follow(found, question.has_peers, now, &|addr| self_test(&config, addr)));
+        .and_then(|found| memory.follow(found, question.peers, now, &|addr| self_test(&config, addr)));
     if stored.as_ref() != Some(&memory) {
         store(&config, &memory)?;
     }

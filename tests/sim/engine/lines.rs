@@ -136,7 +136,7 @@ impl World {
         let stored = node.line.as_ref().and_then(|line| line.memory.as_ref());
         let mut memory = AddressMemory::at(&host, question.current, stored);
         let (now, self_test) = (node.date(self.now).as_secs(), |addr| self.self_test(node, addr));
-        let result = found.and_then(|found| memory.follow(found, question.has_peers, now, &self_test));
+        let result = found.and_then(|found| memory.follow(found, question.peers, now, &self_test));
 
         self.nodes[index].line.as_mut().expect("it has a host name").memory = Some(memory);
         Ok(result?.map(|addr| addr.to_string()).unwrap_or_default())
