@@ -108,6 +108,7 @@ fn while_a_listed_server_is_off_only_a_reachable_server_with_the_same_site_joins
     bring_folder(&net, &[THIRD, FOURTH]);
     is_refused(third, INSTALL, "no listed server answers");
     start_pool(&net);
+    is_refused(third, &format!("{INSTALL} --node par1"), "par1 is already running at");
     par1.run("ip link set eth0 down");
     wait_for_dns(&net, &[FRA1]);
 

@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use super::server::LocalServer;
 use super::terminal;
 use crate::config::{self, Config};
+use crate::control::Status;
 use crate::driver::net::advertise;
 use crate::limits::PING_TIME_MAX;
 use crate::membership::Target;
@@ -95,6 +96,15 @@ pub fn entries_with_own_address(config: &Config) -> Vec<&config::Server> {
 /// its own.
 fn has_other_address(entry: &config::Server) -> bool {
     entry.addrs.first().is_some_and(|&addr| advertise::public_successor(addr).is_some())
+}
+
+/// The gossip address of this server's entry, if another machine's picored runs there.
+pub fn address_of_namesake(config: &Config, server: &LocalServer) -> Option<SocketAddr> {
+    let addr = config.advertise.filter(|addr| !advertise::is_own(addr.ip()))?;
+    // Behind NAT, the address may lead back to this server's own daemon.
+    let is_own_daemon =
+        |status: &Status| *status.node == *config.agent.membership.node || status.address == addr.to_string();
+    (!server.facts.status.as_ref().is_some_and(is_own_daemon) && answers(addr)).then_some(addr)
 }
 
 /// Whether something accepts connections at this gossip address.

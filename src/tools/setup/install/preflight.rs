@@ -2,6 +2,8 @@
 //!
 //! The tests use the staged program, handlers and configuration, not the installed ones.
 
+use core::net::SocketAddr;
+
 use super::server::{INSTALLED, LocalServer};
 use super::terminal::say;
 use crate::encoding::json;
@@ -66,6 +68,13 @@ impl Findings {
             finding.verdict = DoctorVerdict::Fail;
             finding.advice = "If it does lead here, confirm this server's name with --node.".into();
         }
+    }
+
+    /// Adds the failure that the server `name` is already running at `addr`, on another machine.
+    pub fn refuse_name(&mut self, name: &str, addr: SocketAddr) {
+        let text = format!("{name} is already running at {addr}, on another machine");
+        let advice = "Give this server another name with --node, or first stop picored there.";
+        self.0.push(DoctorFinding::new(DoctorVerdict::Fail, Test::Address, "", &text, advice));
     }
 
     /// An unlisted member of a pool finds the others through any listed server. So the notes about those that are off become

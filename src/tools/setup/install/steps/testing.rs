@@ -10,7 +10,7 @@ use crate::tools::setup::facts::{CONFIG, is_unlisted};
 use crate::tools::setup::install::preflight::Findings;
 use crate::tools::setup::install::questions::CERTIFICATE_ADVICE;
 use crate::tools::setup::install::terminal::say;
-use crate::tools::setup::install::web;
+use crate::tools::setup::install::{identity, web};
 use crate::tools::setup::plan::admission::{self, Tested, Trial};
 use crate::tools::setup::plan::work::Work;
 use crate::tools::setup::{visits, web_ahead};
@@ -28,6 +28,9 @@ impl Install<'_> {
         // A new address that does not seem to lead here becomes a failure, unless `--node` confirms which server this is.
         if self.options.node.is_none() && self.has_new_address() {
             findings.distrust_address();
+        }
+        if let Some(addr) = identity::address_of_namesake(&self.wanted.config, &self.server) {
+            findings.refuse_name(&self.work.name, addr);
         }
         if is_unlisted(&self.wanted.config) {
             findings.require_one_listed_server(self.is_new);
