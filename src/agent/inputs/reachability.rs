@@ -5,6 +5,7 @@
 
 use core::net::IpAddr;
 
+use crate::agent::inputs::admission::Admission;
 use crate::agent::inputs::observer_probes::endpoint;
 use crate::agent::logging::event_text;
 use crate::agent::{Agent, OwnApp};
@@ -74,6 +75,8 @@ impl Agent {
             self.emit(event_text::of_reachability(now, &event, warning.as_deref()));
         } else if is_new_warning
             && !had_alarm
+            // A server counts as unreachable until its admission, before any observer has tried it.
+            && self.identity.admission == Admission::Granted
             && let Some(text) = warning
         {
             self.emit(event_text::not_reached(now, app, &text));

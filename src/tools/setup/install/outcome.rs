@@ -55,7 +55,14 @@ pub fn wait_for_admission() -> Result<(), String> {
     let is_waiting =
         |member: &Member| member.is_self && member.tags.get(&Name::Newcomer.to_string()).is_some();
     retry(ADMISSION_PATIENCE, || {
-        if daemon::members().iter().any(is_waiting) { Err(NOT_ADMITTED.into()) } else { Ok(()) }
+        if !daemon::members().iter().any(is_waiting) {
+            return Ok(());
+        }
+        // The others test a web port only while they may act.
+        Err(match status()?.waiting {
+            Some(reason) => format!("it stays out of DNS until the cluster can make changes: {reason}"),
+            None => NOT_ADMITTED.into(),
+        })
     })
 }
 

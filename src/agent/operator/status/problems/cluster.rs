@@ -16,7 +16,10 @@ impl<'a> View<'a> {
     /// were not reached.
     pub(super) fn of_cluster(&'a self, problems: &mut Vec<Problem<'a>>) {
         problems.extend(self.rules.may_act.as_ref().err().map(Problem::MayNotAct));
-        for member in self.membership.members().filter(|member| member.state == State::Dead) {
+        let failed = self.membership.members().filter(|member| member.state == State::Dead);
+        for member in
+            failed.filter(|member| self.rules.config.retired.iter().all(|name| **name != *member.name))
+        {
             problems.push(Problem::Failed {
                 node: &member.name,
                 age: self.now.since(member.since),
