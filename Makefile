@@ -129,7 +129,7 @@ test-long: ## upgrade sites behind Caddy, change an address ten times, and simul
 	@scripts/dev/setup test
 	@scripts/dev/static
 	@scripts/dev/test --test servers --test sim -- \
-		--ignored caddy_loses_no_request a_pair_lives_through_ten_changes a_month_by_name_and_by_steadiness each_pair_of_features_is_judged
+		--ignored caddy_loses_no_request follows_a_member a_pair_lives_through_ten_changes a_month_by_name_and_by_steadiness each_pair_of_features_is_judged
 
 ##@ Search for faults
 

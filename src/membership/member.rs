@@ -73,6 +73,8 @@ pub struct Member {
     // Where the knowledge comes from.
     /// The member has been reported alive, or has answered, since this process started.
     pub heard: bool,
+    /// The member has answered a ping that this node has sent to its current address, and has not failed since.
+    pub has_acked: bool,
     pub(super) source: MemberSource,
     /// A peer's table listed it as failed while it was running here. So others have already reported the failure.
     pub failed_elsewhere: bool,
@@ -127,6 +129,7 @@ impl Member {
             state: State::Alive,
             since: now,
             heard: true,
+            has_acked: false,
             absences: Absences::default(),
             source: MemberSource::Own,
             unsendable: false,
@@ -157,6 +160,7 @@ impl Member {
         // What the pings have shown about the path to the member may no longer hold.
         if has_moved || !self.state.is_running() {
             self.link.handle_return();
+            self.has_acked = false;
         }
         if has_moved || has_restarted {
             self.link.forget_losses();

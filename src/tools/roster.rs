@@ -4,6 +4,7 @@
 //! come from the daemon's member list, so a tool sees one list of servers.
 
 use core::net::{IpAddr, SocketAddr};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::client::reply_to;
@@ -44,7 +45,12 @@ pub fn is_fixed(config: &Config) -> bool {
 
 /// The daemon's member list, or `None` if it does not answer.
 pub fn members(config: &Config) -> Option<Vec<Member>> {
-    let reply = reply_to(Path::new(&*config.control), &Request::Members).ok()?;
+    members_at(Path::new(&*config.control))
+}
+
+/// Like [`members`], for the daemon with this control socket.
+pub fn members_at(control: &Path) -> Option<Vec<Member>> {
+    let reply = reply_to(control, &Request::Members).ok()?;
     Some(reply.parse::<Members>().ok()?.members)
 }
 
@@ -74,13 +80,30 @@ pub fn complete(config: &mut Config, members: &[Member], look_up: &dyn Fn(&str) 
     }
 }
 
+/// The addresses that the members are known to have now.
+pub fn present_addresses(members: &[Member]) -> BTreeSet<IpAddr> {
+    let mut addresses = BTreeSet::new();
+    for member in members.iter().filter(|member| is_present(member)) {
+        addresses.extend(all_addresses(&as_server(member)));
+        addresses.extend(changing_address(member));
+    }
+    addresses
+}
+
+/// The addresses of a server: those of its apps, and its general ones.
+pub fn all_addresses(server: &Server) -> impl Iterator<Item = IpAddr> {
+    server.apps.iter().flat_map(|(_, addresses)| addresses).chain(&server.addrs).copied()
+}
+
 /// Whether the member is known to have its addresses now.
 fn is_present(member: &Member) -> bool {
     let is_running = member.state == State::Alive || member.state == State::Suspect;
     // A server that has lost its address goes on running, and its packets may still reach the others.
     let has_lost_address =
         member.apps.iter().any(|app| has_reported_lost_address(&app.name, |name| tag(member, name)));
-    is_running && !has_lost_address && tag(member, Name::Newcomer).is_none()
+    // A server whose certificate has expired is not admitted until the relay has let it renew, so an ack is proof enough.
+    let has_acked_there = member.has_acked && gossip_address(member) == changing_address(member);
+    is_running && !has_lost_address && (tag(member, Name::Newcomer).is_none() || has_acked_there)
 }
 
 /// The address for which the member's host name stands. A member that still has an older file publishes a fixed one.
@@ -109,8 +132,11 @@ fn as_server(member: &Member) -> Server {
 
 /// The addresses that the member publishes by default.
 fn published(member: &Member) -> Vec<IpAddr> {
-    let gossip = member.address.parse().map(|addr: SocketAddr| addr.ip().to_canonical());
-    tag(member, Name::Publish).map_or_else(|| Vec::from_iter(gossip), parse_addresses)
+    tag(member, Name::Publish).map_or_else(|| Vec::from_iter(gossip_address(member)), parse_addresses)
+}
+
+fn gossip_address(member: &Member) -> Option<IpAddr> {
+    member.address.parse().ok().map(|addr: SocketAddr| addr.ip().to_canonical())
 }
 
 fn tag<'a>(member: &'a Member, name: Name<'_>) -> Option<&'a str> {
@@ -154,6 +180,14 @@ mod tests {
             ("alive", r#""t.host": "198.51.100.7", "w.q.web": "unreachable""#, "par1 198.51.100.7?"),
         ] {
             assert_eq!(servers(&[member("par1", "10.0.0.2", state, tags)]), [shown]);
+        }
+    }
+
+    #[test]
+    fn an_ack_proves_only_the_address_that_it_came_from() {
+        for (gossip, shown) in [("198.51.100.7", "par1 198.51.100.7"), ("10.0.0.2", "par1 198.51.100.7?")] {
+            let moved = member("par1", gossip, "alive", r#""t.host": "198.51.100.7", "t.new": "1""#);
+            assert_eq!(servers(&[Member { has_acked: true, ..moved }]), [shown]);
         }
     }
 

@@ -56,6 +56,23 @@ fn a_pair_lives_through_ten_changes() {
     ]);
 }
 
+#[test]
+fn a_server_that_has_moved_with_an_invalid_certificate_can_renew_it() {
+    let Some(mut home) = Home::new() else { return };
+    home.pair.at("par1").run(
+        "cd /etc/nginx; mv site.pem valid.pem; openssl req -x509 -key site.key -subj /CN=www.example.com -out site.pem",
+    );
+    home.pair.reload("par1");
+    home.dial();
+    home.set_host_name(home.address());
+
+    within(120, "the relay to the new address", || home.pair.relays(FRA1, "par1"));
+    assert!(!home.is_published(home.address()));
+    home.pair.at("par1").run("cd /etc/nginx; mv valid.pem site.pem");
+    home.pair.reload("par1");
+    home.wait_until_repaired();
+}
+
 fn live_through(nights: &[Night]) {
     let Some(mut home) = Home::new() else { return };
     for &night in nights {

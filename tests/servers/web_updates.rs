@@ -197,10 +197,37 @@ fn follows_a_server(web: Web, edit: &str) {
     assert!(has_edit());
     pair.wait_until_well("fra1");
 
-    // par1's web server still runs, but fra1 cannot know whose it is.
-    pair.at("par1").run("picored stop");
+    // par1's web server still runs, but fra1 cannot know whose it is. An edit keeps fra1 from updating its files.
+    pair.at("par1").run("umount /usr/bin/curl");
+    assert_eq!(hand_over_from_par1(&pair), "200");
+    let before = pair.at("fra1").run(DIGEST);
+    pair.edit("fra1", "s|Unfinished 1|Unfinished 2|");
+    pair.at("par1").run("kill $(cat /run/crond.pid); picored stop");
     within(120, "the end of the relay", || !pair.relays(FRA1, "par1"));
-    assert!(pair.relays(FRA1, "fra1") && has_edit());
+    assert!(pair.relays(FRA1, "fra1"));
+    assert_eq!(hand_over_from_par1(&pair), "503");
+
+    pair.at("par1").run("picored run --cron");
+    within(120, "the relay's return", || pair.relays(FRA1, "par1"));
+    assert_eq!((hand_over_from_par1(&pair), pair.at("fra1").run(DIGEST)), ("200".into(), before));
+
+    pair.reload("fra1");
+    pair.at("par1").run("picored stop");
+    let has_address = format!("grep -q {PAR1} /etc/picored-acme/nginx.conf");
+    within(120, "the update", || !pair.at("fra1").try_run(&has_address));
+}
+
+/// The status that fra1 gives a request from par1's address that names a visitor, as one that was handed over does.
+fn hand_over_from_par1(pair: &Pair) -> String {
+    let step = match pair.web {
+        Web::Nginx => "nginx",
+        Web::Apache => "apache 192.0.2.9",
+        Web::Caddy => "caddy",
+    };
+    let names = ["Picored-Visitor", "X-Real-IP"].map(|name| format!("-H '{name}: 192.0.2.9'")).join(" ");
+    pair.at("par1").run(&format!(
+        "curl -skm 20 -o /dev/null -w '%{{http_code}}' -H 'Picored-Step: {step}' {names} --connect-to ::{FRA1}: https://www.example.com/"
+    ))
 }
 
 fn with_spy(nodes: &str) -> Option<Pair> {

@@ -30,7 +30,9 @@ pub struct WebFiles {
     /// The end of the pause after the last update.
     paused_until: Instant,
     /// The hash of the addresses that the files depend on.
-    addresses: u32,
+    addresses: Option<u32>,
+    /// Set if those addresses have changed since the last update. The hand-over is then tested, even if the files stay.
+    is_test_due: bool,
     /// Why the files are out of date.
     pub problem: Option<Box<str>>,
 }
@@ -58,8 +60,11 @@ impl Agent {
             return;
         }
         let addresses = self.hash_of_unfixed_addresses();
-        self.web_files.is_wanted |= addresses != self.web_files.addresses;
-        self.web_files.addresses = addresses;
+        let before = self.web_files.addresses.replace(addresses);
+        if before.is_some_and(|before| before != addresses) {
+            self.web_files.is_wanted = true;
+            self.web_files.is_test_due = true;
+        }
 
         if self.next_web_files_update().is_some_and(|at| at <= now) {
             self.web_files.is_wanted = false;
@@ -76,6 +81,10 @@ impl Agent {
         self.web_files.is_running = false;
         self.web_files.paused_until = now + pause.min(PAUSE_MAX);
 
+        let is_test_due = core::mem::take(&mut self.web_files.is_test_due);
+        if is_test_due || state == WebFilesState::Updated {
+            self.hand_over.test_soon(now);
+        }
         match state {
             WebFilesState::Current => {
                 self.web_files.problem = None;
@@ -89,7 +98,6 @@ impl Agent {
                     LogEvent::WebFiles,
                     "the web server has loaded new files of picored",
                 ));
-                self.hand_over.test_soon(now);
             }
             WebFilesState::Postponed => self.web_files.is_wanted = true,
             WebFilesState::Outdated(why) => {
@@ -116,7 +124,8 @@ impl Agent {
                 .apps
                 .iter()
                 .any(|own| has_reported_lost_address(own.name(), |name| member.tags().get(name)));
-            hash.field(&[u8::from(has_lost_address)]);
+            let has_acked_as_newcomer = member.has_acked && member.tags().has(Name::Newcomer);
+            hash.field(&[u8::from(has_lost_address), u8::from(has_acked_as_newcomer)]);
         }
         hash.hash()
     }

@@ -31,6 +31,8 @@ replies! {
         pub version: Option<String>,
         /// Set if UDP to or from the member is blocked, so that only TCP or other members reach it.
         pub udp_blocked: bool,
+        /// Set once the member has answered a ping of this node at `address`, which proves that it has that address.
+        pub has_acked as "acked": bool,
         /// Maintenance that operators have set for this member from other nodes. Each entry applies as long as that
         /// other node runs.
         pub maint: Vec<MaintElsewhere>,

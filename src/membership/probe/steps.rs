@@ -87,6 +87,9 @@ impl Membership {
 
         if ack.seq == probe.seq {
             self.note_reply(&probe.node, ProbeReply::Direct);
+            if let Some(member) = self.table.get_mut(&probe.node) {
+                member.has_acked |= member.addr == probe.addr;
+            }
         } else {
             self.udp_missed(probe);
         }

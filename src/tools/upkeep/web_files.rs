@@ -22,9 +22,9 @@ use crate::encoding::json;
 use crate::safety::Waiver;
 use crate::tags::Name;
 use crate::tools::host::file::{Access, Files, Replacement};
-use crate::tools::roster;
 use crate::tools::visit::{RELOAD_TIME, SiteAnswers};
 use crate::tools::web::{HandOverPlan, Renewals, WebServers, WebSurvey, WebUpdate};
+use crate::tools::{client, roster};
 
 /// The file in which a running install or deploy notes its shell's process ID (`scripts/lib/deploy-here`).
 const SET_UP_RUN: &str = "/etc/picored/.deploy/run";
@@ -43,6 +43,21 @@ pub fn run(path: &Path) -> Result<WebFilesState, String> {
     if path != Path::new(CONFIG_DEFAULT) {
         return Ok(WebFilesState::Current);
     }
+    // The web server runs as another user, and must be able to read the files.
+    umask(Mode::from_raw_mode(0o022));
+    let Some(members) = roster::members_at(&client::named(path).control) else {
+        return Ok(WebFilesState::Postponed);
+    };
+
+    // The marks come first, because they protect the site while anything stops the update.
+    let present = roster::present_addresses(&members);
+    let marked = HandOverPlan::installed().map_or(Ok(()), |plan| plan.trust_only(&present));
+    let state = update_if_allowed(path, &members);
+    // The status has one line for each problem, but a web server may print several.
+    marked.and(state).map_err(|why| why.replace('\n', " "))
+}
+
+fn update_if_allowed(path: &Path, members: &[Member]) -> Result<WebFilesState, String> {
     // A set-up takes the same lock when it begins, and so waits for this update.
     let lock = File::open("/etc").map_err(|error| format!("/etc: {}", files::reason(&error)))?;
     if flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() || is_set_up_running() {
@@ -54,13 +69,8 @@ pub fn run(path: &Path) -> Result<WebFilesState, String> {
     if config.agent.safety.without.contains(&Waiver::WebUpdates) {
         return Ok(WebFilesState::Current);
     }
-    let Some(members) = roster::members(&config) else { return Ok(WebFilesState::Postponed) };
-    roster::complete(&mut config, &members, &|host| files::look_up_host(host).ok());
-
-    // The web server runs as another user, and must be able to read the files.
-    umask(Mode::from_raw_mode(0o022));
-    // The status has one line for each problem, but a web server may print several.
-    update(&config, &members).map_err(|why| why.replace('\n', " "))
+    roster::complete(&mut config, members, &|host| files::look_up_host(host).ok());
+    update(&config, members)
 }
 
 fn is_set_up_running() -> bool {

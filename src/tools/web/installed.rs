@@ -1,4 +1,5 @@
-//! What an earlier set-up has left on this server. `uninstall` asks, so that it can tell the operator what stays.
+//! What an earlier set-up has left on this server. The daemon's child keeps that current, and `uninstall` tells the operator what
+//! stays.
 //!
 //! The *plan* lists this server's sites for the hand-over. A [`Leftover`] has the files of one web server that still
 //! refer to picored.
@@ -12,6 +13,7 @@ use super::facts::learned::Learned;
 use super::facts::plan::HandOverPlan;
 use super::marks;
 use super::render::relay;
+use super::servers::command::follow_marks;
 use super::servers::{Leftover, WebServers};
 
 impl HandOverPlan {
@@ -23,6 +25,14 @@ impl HandOverPlan {
     /// Whether the last test that got an answer has found picored's line in effect for any site.
     pub fn had_line(&self) -> bool {
         self.sites.iter().flat_map(|site| &site.names).any(|name| marks::had_line(self, name))
+    }
+
+    /// Makes the web server distrust the unfixed addresses in its files, except the `present` ones. That needs no reload.
+    pub fn trust_only(&self, present: &BTreeSet<IpAddr>) -> Result<(), String> {
+        let before = marks::marked_absent(self);
+        marks::write_absent(self, present)
+            .map_err(|error| format!("cannot write to {}: {error}", self.marks.display()))?;
+        if marks::marked_absent(self) == before { Ok(()) } else { follow_marks(self, FOLDER) }
     }
 
     /// The addresses of this server and of its peers.

@@ -8,8 +8,9 @@ use serde_json::json;
 
 use crate::machines::{Machine, wait_for};
 use crate::one_file::terminal::converse;
+use crate::pair::within;
 use crate::site::{self, THREE};
-use stage::{FRA1, INSTALL, PAGE, PAR1, Proxy, Stage, compose, wait_until_relayed};
+use stage::{FRA1, INSTALL, PAGE, PAR1, Proxy, Stage, compose, is_relayed, wait_until_relayed};
 
 const PAIR: &str = "203.0.113.10 fra1\n198.51.100.7 par1";
 const VISITOR: &str = "198.18.0.1";
@@ -73,6 +74,49 @@ fn three_traefiks_relay_without_the_hand_over_and_past_a_dead_one() {
     switch_to_tls_alpn(&stage, fra1);
     fra1.run("picored reload");
     wait_for("a warning", || fra1.code("picored status").1.contains("fail to renew").then_some(()));
+}
+
+#[test]
+fn traefik_follows_a_member_of_a_pool() {
+    follows_a_member(Proxy::Traefik);
+}
+
+#[test]
+#[ignore = "make test-long"]
+fn nginx_follows_a_member_of_a_pool() {
+    follows_a_member(Proxy::Nginx);
+}
+
+#[test]
+#[ignore = "make test-long"]
+fn caddy_follows_a_member_of_a_pool() {
+    follows_a_member(Proxy::Caddy);
+}
+
+/// The relay asks par1 only while picored runs there: first by new files, and then, without updates, by a mark.
+fn follows_a_member(proxy: Proxy) {
+    let Some(stage) = moved_in(proxy) else { return };
+    let (fra1, par1) = (stage.at("fra1"), stage.at("par1"));
+    let has_address = || fra1.try_run(&format!("grep -q {PAR1} /etc/picored-acme/nginx.conf"));
+
+    for is_updated in [true, false] {
+        site::edit(stage.at("desk"), |file| {
+            file["pool"] = json!(true);
+            file["nodes"] = json!({ "fra1": file["nodes"]["fra1"] });
+            file["safety"]["without"] = if is_updated { json!([]) } else { json!(["web-updates"]) };
+        });
+        stage.share_file();
+        stage.install(fra1);
+        stage.install(par1);
+        wait_until_relayed(fra1, par1);
+
+        par1.run("kill $(cat /run/crond.pid); picored stop");
+        within(120, "the end of the relay", || !is_relayed(fra1, par1) && has_address() != is_updated);
+        assert!(is_relayed(fra1, fra1));
+        par1.run("cron; picored run --cron");
+        within(120, "the relay's return", || is_relayed(fra1, par1));
+        stage.wait_for_hand_over("on");
+    }
 }
 
 fn switch_to_tls_alpn(stage: &Stage, server: &Machine) {

@@ -261,9 +261,16 @@ impl Drop for Stage {
 }
 
 pub fn wait_until_relayed(asked: &Machine, owner: &Machine) {
+    wait_for("the relay", || is_relayed(asked, owner).then_some(()));
+}
+
+/// Whether `asked` answers with the token that only `owner` has.
+pub fn is_relayed(asked: &Machine, owner: &Machine) -> bool {
     let token = owner.run("cat /etc/picored-web/answer");
-    let curl = format!("curl -si -H 'Host: www.example.com' 127.0.0.1/.well-known/acme-challenge/{token}");
-    wait_for("the relay", || asked.code(&curl).1.contains("Picored-Answer").then_some(()));
+    let curl =
+        format!("curl -sikL --connect-to ::127.0.0.1: www.example.com/.well-known/acme-challenge/{token}");
+    let answer = asked.code(&curl).1;
+    answer.contains("Picored-Answer") || answer.contains("relayed by picored")
 }
 
 pub fn compose(server: &Machine, arguments: &str) {

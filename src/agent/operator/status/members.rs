@@ -27,6 +27,7 @@ impl View<'_> {
             apps: apps.collect(),
             version: member.tags().get(Name::Version).map(str::to_owned),
             udp_blocked: member.link.is_udp_blocked() && member.state.is_running(),
+            has_acked: member.has_acked && member.state.is_running(),
             // The maintenances that other nodes have set for this member.
             maint: maint_elsewhere(&self.membership, &member.name),
             is_self: member.name == self.identity.node,

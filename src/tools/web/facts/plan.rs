@@ -5,7 +5,7 @@
 //! kind of web server.
 
 use core::net::IpAddr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -43,6 +43,10 @@ pub struct HandOverPlan {
     /// servers' addresses, so that an existing installation does not suddenly begin to reload its web server.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_self_updating: bool,
+    /// The addresses in the web servers' files that may pass to a stranger at any time: those of a server that is given by host
+    /// name, and those of a pool's unlisted members.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unfixed: BTreeSet<IpAddr>,
     /// The peers of all sites. The web servers' files number them from 1.
     pub peers: Vec<Peer>,
     /// The sites that this server shares with at least one peer.

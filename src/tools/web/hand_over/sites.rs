@@ -31,6 +31,7 @@ pub fn plan(config: &Config, own: &Server, former: &[Peer]) -> HandOverPlan {
         is_waived: config.agent.safety.without.contains(&Waiver::HandOver),
         has_other_proxy: false,
         is_self_updating: !roster::is_fixed(config),
+        unfixed: unfixed_addresses(config),
         peers: Vec::new(),
         sites: Vec::new(),
         container: None,
@@ -45,6 +46,12 @@ pub fn plan(config: &Config, own: &Server, former: &[Peer]) -> HandOverPlan {
         site.aliases.retain(|alias| taken.insert(alias.clone()));
     }
     plan
+}
+
+/// The addresses of the servers that the file does not fix. Those of an absent server are not in the web servers' files.
+fn unfixed_addresses(config: &Config) -> BTreeSet<IpAddr> {
+    let unfixed = config.servers.iter().filter(|server| server.host.is_some() || !server.is_listed);
+    unfixed.filter(|server| !server.is_absent).flat_map(roster::all_addresses).collect()
 }
 
 /// Adds a site for each app that has both host names and peers. `taken` collects the names that belong to an app.

@@ -15,7 +15,7 @@ use crate::driver::disk::paths::CONFIG_DEFAULT;
 use crate::driver::net::advertise;
 use crate::encoding::json;
 use crate::safety::Waiver;
-use crate::tools::roster;
+use crate::tools::roster::{self, all_addresses};
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::Challenges;
 use crate::tools::web::facts::flaw::Flaw;
@@ -149,11 +149,6 @@ fn describe_web_server(plan: &mut HandOverPlan, stored: Option<HandOverPlan>, we
 fn is_safe_to_hand_over(plan: &HandOverPlan, web_servers: &WebServers, name: &str) -> bool {
     // `true` asks for the flaws on the assumption that picored's line is in effect for the name.
     web_servers.flaws(plan, name, true).iter().all(|flaw| !flaw.forbids() && *flaw != Flaw::Unreadable)
-}
-
-/// The addresses that the configuration has for a server: those of its apps, and its general ones.
-fn all_addresses(server: &Server) -> impl Iterator<Item = IpAddr> {
-    server.apps.iter().flat_map(|(_, addresses)| addresses).chain(&server.addrs).copied()
 }
 
 /// The address that this server's connections to the peer come from, if it is public. The peer will trust requests from

@@ -6,8 +6,9 @@
 //! the link, so it finds the mark only if both parts exist. picored's tools look in the same way (`reading`).
 //!
 //! For example, the marks `pass` and `192.0.2.2` together send all visitors to the *peer* (the other server) with that
-//! address.
+//! address. The marks in `absent` belong to no site, and need no link.
 
+mod absent;
 mod files;
 mod links;
 mod reading;
@@ -18,6 +19,7 @@ use std::path::PathBuf;
 
 use super::facts::plan::HandOverPlan;
 use crate::safety::hand_over::Mark;
+pub use absent::{ABSENT_FOLDER, marked_absent, write_absent};
 pub use links::{had_line, has_ever_worked, link, unlink_unknown_names, was_reached};
 pub use reading::{NameMarks, is_out_without, is_primary_for_anyone, of_name, passes_to};
 pub use setting::write;

@@ -17,14 +17,14 @@ use crate::control::children::marks::{MarksMessage, SiteMarks};
 use crate::safety::hand_over::Mark;
 use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 
-/// One folder in `apps/`: that of a site, [`READ_ONLY_FOLDER`] or [`PRIMARY_FOLDER`].
-struct MarkFolder<'a> {
+/// One folder in `apps/`, such as that of a site or [`READ_ONLY_FOLDER`].
+pub(super) struct MarkFolder<'a> {
     /// The folder's name. For a site, it is the app's name.
-    name: &'a str,
+    pub name: &'a str,
     /// All marks that can be set in this folder.
-    possible: Vec<String>,
+    pub possible: Vec<String>,
     /// The marks that should be set now.
-    wanted: Vec<String>,
+    pub wanted: Vec<String>,
 }
 
 /// Sets the marks that the daemon asks for, and clears the others.
@@ -41,12 +41,7 @@ pub fn write(plan: &HandOverPlan, message: MarksMessage<'_>) -> io::Result<()> {
     // `running` leads to the daemon's entry in /proc, so it dangles once the daemon is gone. Apache then ignores the marks.
     let mut result = set_link(&plan.marks.join("running"), format!("/proc/{}/stat", parent_id()).as_ref());
     for folder in &folders {
-        // A failed write to the disk does no harm if the marks in memory have had the wanted effect.
-        if let Err(error) = folder.write_to_disk(plan)
-            && !folder.is_in_effect(plan)
-        {
-            result = Err(error);
-        }
+        result = folder.put_into_effect(plan).and(result);
     }
     result
 }
@@ -87,7 +82,7 @@ impl<'a> MarkFolder<'a> {
     }
 
     /// Makes the folder in memory contain exactly the wanted marks.
-    fn write_to_memory(&self, plan: &HandOverPlan) -> io::Result<()> {
+    pub fn write_to_memory(&self, plan: &HandOverPlan) -> io::Result<()> {
         let Some(folder) = self.in_memory(plan) else { return Ok(()) };
 
         fs::create_dir_all(&folder)?;
@@ -95,6 +90,11 @@ impl<'a> MarkFolder<'a> {
             set_file(&folder.join(entry))?;
         }
         keep_only(&folder, &self.wanted)
+    }
+
+    /// Writes the folder on the disk. A failure does no harm if the marks in memory have had the wanted effect.
+    pub fn put_into_effect(&self, plan: &HandOverPlan) -> io::Result<()> {
+        self.write_to_disk(plan).or_else(|error| if self.is_in_effect(plan) { Ok(()) } else { Err(error) })
     }
 
     /// Gives the folder on the disk a file for each wanted mark, and a dangling link for each other possible one.

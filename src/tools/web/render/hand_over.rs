@@ -13,7 +13,7 @@ use super::template::{merged, only_if, rows};
 use crate::tools::web::facts::learned::Learned;
 use crate::tools::web::facts::plan::SharedSite;
 use crate::tools::web::facts::survey::{CHOICE_FILE, WebSurvey};
-use crate::tools::web::marks::{ANY_NAME, READ_ONLY_FOLDER};
+use crate::tools::web::marks::{ABSENT_FOLDER, ANY_NAME, READ_ONLY_FOLDER};
 
 /// The source address of a request that nginx sends to itself, as it does to try the peers after its application has
 /// failed. It is an arbitrary loopback address, so nginx can recognize such a request. 127.0.0.1 would not do, because a
@@ -87,6 +87,9 @@ impl HandOverInput<'_> {
             "standbys": only_if(own.plan.sites.iter().any(|site| site.only_writer.is_some())),
             "read_only": format!("apps/{READ_ONLY_FOLDER}"),
             "any_name": ANY_NAME,
+            // Whether a sender's address may pass to a stranger, and the folder in which it is then marked.
+            "unfixed": only_if(!own.plan.unfixed.is_empty()),
+            "absent": format!("apps/{ABSENT_FOLDER}"),
             "retry_after": RETRY_AFTER_SECS,
             "read_only_text": "This site is read-only for now, so nothing was saved. Please try again later.",
             "ca_file": self.ca_file(),

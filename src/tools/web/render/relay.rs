@@ -17,6 +17,7 @@ use crate::tools::web::facts;
 use crate::tools::web::facts::challenges::CHALLENGES;
 use crate::tools::web::facts::learned::{Learned, Renewals, is_plain};
 use crate::tools::web::facts::survey::WebSurvey;
+use crate::tools::web::marks::{ABSENT_FOLDER, MARKS};
 
 /// The folder with picored's files for the relay.
 pub const FOLDER: &str = "/etc/picored-acme";
@@ -58,8 +59,9 @@ impl RelayInput {
         let is_unread = sites.is_some_and(|sites| sites.challenges.is_unread);
         let addrs = distinct(&own.peers);
         let hosts = Vec::from_iter(addrs.iter().copied().map(in_url));
-        let peers = hosts.iter().zip(1..);
-        let peers = peers.map(|(host, number)| json!({ "host": host, "number": number, "next": number + 1 }));
+        let peers = addrs.iter().zip(1..).map(
+            |(addr, number)| json!({ "address": addr, "host": in_url(*addr), "number": number, "next": number + 1 }),
+        );
         let names = own.names.iter().chain(&learned.names).filter(|name| is_plain_name(name));
 
         let values = json!({
@@ -67,6 +69,8 @@ impl RelayInput {
             "label": "picored",
             "peers": Value::from_iter(peers),
             "hosts": hosts.join(" "),
+            "marks": sites.map_or(MARKS.into(), |sites| sites.plan.marks.clone()),
+            "absent": format!("apps/{ABSENT_FOLDER}"),
             // For `certbot --nginx`, the relay needs a location for challenges. That would hide the site's own rules,
             // so it is left out if there are any. `only_if` makes a value with which a template keeps or drops some
             // lines.

@@ -79,7 +79,7 @@ pub fn check(plan: &HandOverPlan, own_folder: &str) -> Result<(), String> {
 struct TraefikFile<'a> {
     folder: WatchedFolder,
     plan: &'a HandOverPlan,
-    /// The template's values that do not depend on the marks. The install has stored them.
+    /// The template's values that do not depend on the sites' marks. The install has stored them.
     values: Value,
 }
 
@@ -96,7 +96,8 @@ impl<'a> TraefikFile<'a> {
 
         let path = format!("{own_folder}/{VALUES_FILE}");
         let bytes = fs::read(&path).map_err(|error| format!("{path}: {error}"))?;
-        let values = json::read(&bytes).map_err(|error| format!("{path}: {error}"))?;
+        let mut values = json::read(&bytes).map_err(|error| format!("{path}: {error}"))?;
+        render::skip_in_relay(&mut values, &marks::marked_absent(plan));
         Ok(Some(Self { folder: WatchedFolder::open(settings.folder)?, plan, values }))
     }
 

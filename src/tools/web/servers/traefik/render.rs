@@ -7,6 +7,7 @@
 //! point* is a port that Traefik listens at, and a *peer* is a server that can take this one's visitors.
 
 use core::net::IpAddr;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,8 @@ pub const VALUES_FILE: &str = "traefik.json";
 const TEMPLATES: Templates = templates! { "traefik.yml" };
 /// A rule that matches no request, because a request's path is never empty.
 const NEVER: &str = "PathRegexp(`^$`)";
+/// An address at which nothing listens.
+const CLOSED_PORT: &str = "127.0.0.1:1";
 
 /// The facts about the operator's Traefik that picored's file depends on.
 #[derive(Serialize, Deserialize)]
@@ -108,6 +111,17 @@ fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value 
         "hops_with_fallback": hops[..count.saturating_sub(1)],
         "hops": hops,
     })
+}
+
+/// Makes the relay in `values` skip the `absent` addresses. It gets a closed port instead, as if those servers were down.
+pub fn skip_in_relay(values: &mut Value, absent: &BTreeSet<IpAddr>) {
+    for list in ["only_hop", "watched_hops"] {
+        for hop in values[list].as_array_mut().into_iter().flatten() {
+            if absent.iter().any(|addr| hop["host"] == in_url(*addr)) {
+                hop["host"] = CLOSED_PORT.into();
+            }
+        }
+    }
 }
 
 /// The second step: renders Traefik's file from the `values` in [`VALUES_FILE`] and from each host name's marks.
