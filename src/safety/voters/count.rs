@@ -79,8 +79,10 @@ impl Voters {
         // The live members that are not listed may all have joined during the split, and must not outvote its larger side.
         if self.may_have_joined_a_minority(view) {
             let is_listed = |name: &str| view.expected.iter().any(|expected| **expected == *name);
-            for name in self.alive.iter().filter(|name| !is_listed(name)) {
-                remove(&mut names, name);
+            // A suspect keeps its vote, because it may be on the larger side.
+            let unsuspected = view.members.iter().filter(|member| member.alive && !member.suspect);
+            for member in unsuspected.filter(|member| !is_listed(member.name)) {
+                remove(&mut names, member.name);
             }
         }
         names

@@ -205,14 +205,14 @@ fn a_newcomer_on_the_smaller_side_of_a_split_does_not_act() {
     });
 }
 
-/// They come once the split has been noticed. Before that, the smaller side still has a quorum, and gives them votes.
+/// They come once the larger side has been declared failed. Before that, a newcomer hears of too few of its servers.
 #[test]
 fn several_newcomers_do_not_outvote_the_larger_side_of_a_split() {
     for_seeds(6, |seed| {
         let mut world = with_three_places(unstarted(seed, 2, 7));
         let new = [(); 3].map(|()| order_server(&mut world));
         world.partition(&["n1", "n2", "n3", &new[0], &new[1], &new[2]]);
-        world.run_for(secs(45 + 30 * (seed % 6)));
+        world.run_for(secs(75 + 30 * (seed % 6)));
 
         for name in &new {
             world.start(name);
