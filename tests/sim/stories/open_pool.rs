@@ -196,10 +196,12 @@ fn a_newcomer_on_the_smaller_side_of_a_split_does_not_act() {
         let mut world = with_three_places(unstarted(seed, 2, 9));
         let new = order_server(&mut world);
         world.partition(&["n1", "n2", "n3", &new]);
-        world.run_for(secs(15 + 30 * (seed % 6)));
+        let joins_after = secs(15 + 30 * (seed % 6));
+        world.run_for(joins_after);
 
         world.start(&new);
-        world.run_for(secs(30));
+        // Any node acts until gossip has suspected enough of the other side, which may take a minute.
+        world.run_for(secs(30).max(mins(1).saturating_sub(joins_after)));
         assert_eq!(world.run_until(mins(15), |world| acts(world, &new)), None, "{}", world.blame("it acts"));
         assert!(acts(&world, "n9"));
     });
