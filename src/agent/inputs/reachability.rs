@@ -4,6 +4,7 @@
 //! itself, with a text such as "the others cannot reach … here; check the firewall". `status` and `why` use that text too.
 
 use core::net::IpAddr;
+use core::time::Duration;
 
 use crate::agent::inputs::admission::Admission;
 use crate::agent::inputs::observer_probes::endpoint;
@@ -13,6 +14,9 @@ use crate::delivery::{AppDecision, EventKind, Occurrence};
 use crate::safety::outside::{Reports, Verdict};
 use crate::safety::ranking::{Fault, Instance};
 use crate::time::Instant;
+
+/// How long after its start a server that others can reach is admitted at the latest.
+const ADMISSION_TIME: Duration = Duration::from_secs(45);
 
 /// What the reports say about this node's instance of an app.
 struct Reachability {
@@ -55,6 +59,11 @@ impl Agent {
         index: usize,
         Reachability { verdict, warning }: Reachability,
     ) {
+        // A server counts as unreachable until its admission, which is no news while that takes its normal time.
+        let is_being_admitted =
+            self.identity.admission != Admission::Granted && now < self.started + ADMISSION_TIME;
+        let warning =
+            warning.filter(|_| !is_being_admitted || verdict == Verdict::Warn || verdict == Verdict::Remove);
         let app = &self.decisions[index].name;
         // What was logged last about this app.
         let known = self.apps[index].observer.0.get_or_insert_default();
@@ -75,8 +84,6 @@ impl Agent {
             self.emit(event_text::of_reachability(now, &event, warning.as_deref()));
         } else if is_new_warning
             && !had_alarm
-            // A server counts as unreachable until its admission, before any observer has tried it.
-            && self.identity.admission == Admission::Granted
             && let Some(text) = warning
         {
             self.emit(event_text::not_reached(now, app, &text));

@@ -34,6 +34,7 @@ fn a_new_server_that_is_reached_is_published_without_a_mail() {
         world.expect_within(secs(60), "it is published", |world| has_published(world));
         world.run_for(mins(15));
         assert!(world.outside.mails.is_empty() && status(&mut world, 0).contains("PICORED OK"));
+        assert_eq!(world.count("outside-failed"), 0);
     });
 }
 
@@ -46,7 +47,10 @@ fn a_blocked_one_is_never_published_until_its_port_opens_even_after_a_restart() 
             world.net.firewalls.is_empty() || !has_published(world)
         });
         world.start_all();
-        world.run_for(mins(20));
+        world.run_for(mins(2));
+        // A pair has only one observer, whose complaint is an alarm.
+        assert!(world.count(if world.nodes.len() == 2 { "app-unreachable" } else { "outside-failed" }) > 0);
+        world.run_for(mins(18));
         world.crash("n1", Down::Machine);
         world.start("n1");
         world.run_for(mins(5));
