@@ -63,7 +63,9 @@ impl Schedule {
         let has_just_passed = self.streak.passes > 0;
         let is_strained = self.score.still_answers(now) && self.score.level() > TroubleLevel::Steady;
         let has_failed_recently = self.score.is_in_doubt();
-        has_failed_recently && (has_just_passed || is_strained)
+        // An app whose right answers all come late never passes, so only those answers show that its errors are a share.
+        let is_slow = !has_just_passed && self.score.is_slow();
+        (has_failed_recently && (has_just_passed || is_strained)) || (is_slow && is_strained)
     }
 
     /// The interval while more results are needed soon. It is normally `fastinter`.

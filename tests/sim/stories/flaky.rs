@@ -4,7 +4,7 @@ use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
 use crate::stories::failover::{assert_no_removal, at_rest};
 use crate::stories::readme;
-use crate::{first_seed, for_seeds, mins, sample, say, secs};
+use crate::{first_seed, for_seeds, hours, mins, sample, say, secs};
 
 fn cluster(seed: u64, servers: usize) -> World {
     at_rest(World::new(seed).nodes(servers).with(|settings| *settings = readme::settings(false)))
@@ -62,6 +62,24 @@ fn servers_that_all_fail_alike_stay() {
             world.always("all are published", move |world| world.outside.records("web").len() == servers);
             world.run_for(mins(30));
         }
+    });
+}
+
+/// Its errors come at once, and its right answers after the timeout, so no check passes.
+#[test]
+fn a_needed_server_that_is_slow_and_fails_half_of_its_requests_stays() {
+    for_seeds(6, |seed| {
+        let mut world = cluster(seed, 2);
+        world.node_mut("n1").failure_share = 0.35;
+        world.node_mut("n2").failure_share = 0.5;
+        world.node_mut("n2").slowness = secs(12);
+        // After a reboot, its checks have never passed.
+        world.crash("n2", Down::Machine);
+        world.start("n2");
+        world.run_for(mins(20));
+
+        let removal = world.run_until(hours(3), |world| world.records("web") != ["n1", "n2"]);
+        assert_eq!(removal, None, "{}", world.blame("a server has left DNS"));
     });
 }
 
