@@ -18,6 +18,8 @@ pub struct Hold {
     until: Option<Instant>,
     /// When the hold would end if the instance had not flapped. It is cleared once that time has passed.
     hold_up_until: Option<Instant>,
+    /// When the first hold since the instance was last shown as up would have ended without flaps.
+    first_hold_up_until: Option<Instant>,
     /// Whether the instance has been up since picored started. When it comes up for the first time, it is not held.
     was_up: bool,
     /// How many times in a row the instance went down again while it was held, or soon after it had returned.
@@ -41,7 +43,7 @@ impl Hold {
                     self.show_up(now);
                 } else {
                     self.until = Some(now + hold);
-                    self.hold_up_until = Some(now + hold_up);
+                    self.hold_up_until = self.end_of_hold_up(now, hold_up);
                 }
             }
             // The hold goes on, unless `hold_up` has become zero meanwhile.
@@ -93,6 +95,7 @@ impl Hold {
         }
         self.was_up = true;
         self.until = None;
+        self.first_hold_up_until = None;
         self.shown = AppState::Up;
     }
 
@@ -114,6 +117,14 @@ impl Hold {
             self.flaps = 0;
         }
         flap::hold(hold_up, self.flaps)
+    }
+
+    /// When a hold that begins now has lasted for `hold_up`, or `None` if it has already. A hold that failures have just
+    /// interrupted counts, because the site may need even an instance that never passes for that long.
+    fn end_of_hold_up(&mut self, now: Instant, hold_up: Duration) -> Option<Instant> {
+        let interrupted = self.first_hold_up_until.filter(|&until| now < until + hold_up);
+        let until = *self.first_hold_up_until.insert(interrupted.unwrap_or(now + hold_up));
+        (now < until).then_some(until)
     }
 
     /// Whether the last change is so recent that a new outage counts as a flap.
