@@ -26,10 +26,10 @@ const FILES: &str = files! {
     "etc/completions/": "_picored" "picored.bash";
     "etc/cron.d/": "picored";
     "etc/docs/": "README.md" "addresses.md" "alerts.md" "certificates.md" "checks.md" "cloudflare.md" "concepts.md"
-        "deploy.md" "dns.md" "docker.md" "drill.md" "first-cluster.md" "hand-over.md" "handlers.md" "install.md"
-        "large-groups.md" "lexicon.md" "pool.md" "recipes.md" "refuse.md" "releases.md" "running.md" "safety.md" "serf.md" "server-down.md"
-        "servers.md" "sites.md" "standby.md" "status-page.md" "troubleshooting.md" "tutorial.md" "upgrading.md"
-        "uptime.md" "web-servers.md";
+        "deploy.md" "dns.md" "docker.md" "drill.md" "exceptions.md" "first-cluster.md" "hand-over.md" "handlers.md"
+        "install.md" "ipv6.md" "large-groups.md" "lexicon.md" "maintenance.md" "pool.md" "recipes.md" "refuse.md"
+        "releases.md" "running.md" "safety.md" "serf.md" "server-down.md" "servers.md" "site-files.md" "sites.md"
+        "standby.md" "status-page.md" "troubleshooting.md" "tutorial.md" "upgrading.md" "uptime.md" "web-servers.md";
     "etc/handlers/": "addresses-1.sh" "cloudflare" "desec" "digitalocean" "dns-zones-1.sh" "file-1.sh" "gandi"
         "haproxy" "hetzner" "hosts" "lexicon" "mail" "nsupdate" "powerdns" "records-file" "refuse" "webhook";
     "etc/man/": "picored.8" "picored.json.5";
