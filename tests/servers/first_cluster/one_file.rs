@@ -1,4 +1,5 @@
-//! Follows the tutorial with the one file, and then adds a third server from a folder that was lost and rebuilt.
+//! Follows the tutorial with the one file, adds a third server from a folder that was lost and rebuilt, and removes
+//! the second.
 
 use serde_json::Value;
 
@@ -20,8 +21,9 @@ fn blocks<const N: usize>(page: &str) -> [&str; N] {
 fn the_tutorial_leads_to_two_servers_and_the_next_page_to_three() {
     let [health, first, first_output, _apt, copy, nginx, certbot, second, second_output] =
         blocks(include_str!("../../../etc/docs/tutorial.md"));
-    let [entry, apply, third, third_output] = blocks(include_str!("../../../etc/docs/servers.md"));
-    let [_, _, rebuild] = blocks(include_str!("../../../etc/docs/install.md"));
+    let [entry, apply, third, third_output, leave, leave_output, retire, retire_output] =
+        blocks(include_str!("../../../etc/docs/servers.md"));
+    let [_, change, change_output, rebuild] = blocks(include_str!("../../../etc/docs/install.md"));
 
     let Some(net) = empty_servers(&[]).map(finished) else { return };
     let (desk, [fra1, par1, nyc1]) = (net.at("desk"), SERVERS.map(|name| net.at(name)));
@@ -63,11 +65,27 @@ fn the_tutorial_leads_to_two_servers_and_the_next_page_to_three() {
     file["nodes"]["nyc1"] =
         serde_json::from_str::<Value>(&format!("{{{entry}}}")).expect("JSON")["nyc1"].take();
     desk.write("~/picored-setup/picored.json", &format!("{file:#}"));
-    converse(desk, &format!("set -e; {apply}"), &[("Go live?", "y"); 2]);
+    assert_eq!(
+        change.replace("203.0.113.10", "$server").lines().filter(|line| apply.contains(line)).count(),
+        2
+    );
+    shows(change_output, &converse(desk, &format!("set -e; {apply}"), &[("Go live?", "y"); 2]));
 
     desk.run(&copy.replace("198.51.100.7", "192.0.2.5"));
     set_up_site(nyc1);
     shows(third_output, &converse(desk, third, &AGREES));
     wait_for_dns(&net, &SERVERS);
     assert_eq!(pages(desk, "www"), ["first OK"; 3]);
+
+    // Without the server that was added last, the file is an earlier version.
+    fra1.write("/tmp/earlier.json", &text);
+    let (code, said) = fra1.code("picored install --yes /tmp/earlier.json");
+    assert!(code == 1 && said.contains("goes back to an earlier version"), "{said}");
+
+    shows(leave_output, &converse(desk, leave, &[("Take it out?", "y"), ("Remove picored", "y")]));
+    wait_for_dns(&net, &["fra1", "nyc1"]);
+    file["nodes"].as_object_mut().expect("an object").remove("par1");
+    desk.write("~/picored-setup/picored.json", &format!("{file:#}"));
+    shows(retire_output, &converse(desk, &format!("set -e; {retire}"), &[("Go live?", "y"); 2]));
+    assert!(!fra1.try_run("grep -rF 198.51.100.7 /etc/picored-web /etc/picored-acme"));
 }
