@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const DNS: &str = include_str!("../../etc/docs/dns.md");
 const HANDLERS: &str = include_str!("../../etc/docs/handlers.md");
+const IPV6: &str = include_str!("../../etc/docs/ipv6.md");
 const OTHERS: [&str; 3] = [
     include_str!("../../etc/docs/alerts.md"),
     include_str!("../../etc/docs/checks.md"),
@@ -69,6 +70,20 @@ fn the_other_examples_use_scripts_and_settings_that_exist() {
 }
 
 #[test]
+fn init_writes_the_lines_that_the_page_on_ipv6_shows() {
+    let (commands, excerpts) = (blocks(IPV6, "sh"), blocks(IPV6, "text"));
+    assert_eq!((commands.len(), excerpts.len()), (2, 2));
+
+    for (command, excerpt) in commands.into_iter().zip(excerpts) {
+        let arguments = command.split_whitespace().skip(1);
+        let written = succeeds(Command::new(env!("CARGO_BIN_EXE_picored")).args(arguments));
+        for shown in excerpt.lines() {
+            assert!(written.lines().any(|line| line.trim() == shown), "{shown} is not in {written}");
+        }
+    }
+}
+
+#[test]
 fn the_bind_example_and_the_manual_dry_run_work() {
     if !installed(&["named", "dig", "nsupdate"]) {
         return;
@@ -86,6 +101,8 @@ fn the_bind_example_and_the_manual_dry_run_work() {
     let by_hand = example.localize(blocks(section(DNS, "How picored knows that it works"), "sh")[0]);
     let output = succeeds(Command::new("sh").args(["-c", &by_hand]).env("DNS_PORT", port.to_string()));
     assert!(output.ends_with("www.example.test: would add A 198.51.100.7\n"), "{output}");
+    let shown = example.localize(blocks(section(DNS, "How picored knows that it works"), "text")[0]);
+    assert!(output.ends_with(&shown), "{output}");
     assert_eq!(records(port), before);
 }
 

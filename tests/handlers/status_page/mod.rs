@@ -2,6 +2,7 @@
 
 mod browser;
 mod cron;
+mod manual;
 mod past;
 mod picture;
 mod reworded;
