@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use crate::certificates::moving::wait_for_dns;
 use crate::certificates::web::Web;
 use crate::machines::{Net, wait_for, wait_up_to};
+use crate::recipes::code_blocks;
 use crate::site;
 use stage::{FRA1, PASSWORD, SERVERS, TOKEN};
 use terminal::converse;
@@ -68,6 +69,7 @@ fn at_bind_each_wrong_answer_is_asked_again_and_both_servers_renew() {
     let screen = install_on_both(&net, Login::Root, &dialogue);
     assert!(!screen.contains(secret) && screen.matches("FAIL").count() == 8);
     fail_over(&net, &SERVERS, "/var/mail/root");
+    copy_the_site(&net);
     renew_on_both(&net);
     lose_the_relay(&net);
 }
@@ -80,7 +82,7 @@ fn at_cloudflare_a_login_with_sudo_is_enough_and_both_servers_renew() {
     }
     at_cloudflare(&net, Login::Sudo);
 
-    assert!(net.at("par1").run("cat /etc/cron.d/picored").contains(blocks("text")[1]));
+    assert!(net.at("par1").run("cat /etc/cron.d/picored").contains(blocks("text")[0]));
     renew_on_both(&net);
 }
 
@@ -119,7 +121,8 @@ fn at_cloudflare(net: &Net, login: Login) {
 /// Returns the screen of the first server's install.
 fn install_on_both(net: &Net, login: Login, answers: &[(&str, &str)]) -> String {
     let desk = net.at("desk");
-    let commands = login.adapt(&blocks("sh").concat());
+    // The first block builds the program.
+    let commands = login.adapt(&blocks("sh")[1..].concat());
     let [copy, first, fetch, copy_again, second] = commands.lines().collect::<Vec<_>>()[..] else {
         panic!("the README must have five commands: {commands}")
     };
@@ -153,12 +156,31 @@ fn fail_over(net: &Net, machines: &[&str], mailbox: &str) {
     let has_alert =
         |name: &&str| net.at(name).try_run(&format!("grep 'par1 is down .* was removed' {mailbox}"));
     wait_up_to(Duration::from_secs(120), "an alert", || machines.iter().any(has_alert).then_some(()));
+    let status = code_blocks(README).next().expect("the failover on the first screen");
     wait_for("the README's status", || {
-        net.at("fra1").code("picored status").1.starts_with(blocks("text")[0]).then_some(())
+        net.at("fra1").code("picored status").1.starts_with(status).then_some(())
     });
 
     net.at("par1").run("nginx");
     wait_for_dns(net, &SERVERS);
+}
+
+/// Follows site-files.md. `copies.rs` tests what picored does with a server that has missed the copy.
+fn copy_the_site(net: &Net) {
+    let blocks = Vec::from_iter(code_blocks(include_str!("../../../etc/docs/site-files.md")));
+    let [copy, output, setting] = blocks.try_into().expect("the test uses every block");
+    let (desk, servers) = (net.at("desk"), SERVERS.map(|name| net.at(name)));
+    desk.write("~/site/index.html", "new");
+    for server in servers {
+        server.run("mkdir -p /var/www");
+    }
+
+    assert_eq!(desk.run(&format!("cd; {copy}")), output);
+
+    let path = setting.split('"').nth(3).expect("the version's file");
+    let [on_fra1, on_par1] = servers.map(|server| server.run(&format!("picored __version {path}")));
+    assert!(on_fra1.starts_with("version ") && on_fra1 == on_par1, "{on_fra1} {on_par1}");
+    assert_eq!(servers.map(|server| server.run("cat /var/www/html/index.html")), ["new"; 2]);
 }
 
 fn renew_on_both(net: &Net) {
