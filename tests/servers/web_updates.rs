@@ -36,10 +36,9 @@ fn nginx_follows_the_operator_and_only_him() {
     let before = fra1.run(DIGEST);
     pair.edit("fra1", "s|client_max_body_size 2m;|client_max_body_size 3m; add_header Unfinished 1;|");
     fra1.run(": >/tmp/calls; picored reload");
-    println!(
-        "{}",
-        pair.wait_for_status("fra1", "/etc/nginx/nginx.conf has changed since nginx was last reloaded")
-    );
+    let status = pair.wait_for_status("fra1", "nginx.conf has changed since nginx was last reloaded");
+    let headline = status.lines().next().unwrap_or_default();
+    assert!(include_str!("../../etc/docs/hand-over.md").lines().any(|line| line == headline), "{status}");
     assert!(!pair.visit(FRA1, "/", "-i").contains("Unfinished"));
     assert_eq!((fra1.run(DIGEST), reloads(fra1)), (before, 0));
     pair.reload("fra1");

@@ -63,7 +63,7 @@ impl Web {
 
     /// Adds the line where the manual says, and reloads.
     pub fn include_relay(self, server: &Machine) {
-        assert!(include_str!("../../../etc/docs/certificates.md").contains(self.include_line()));
+        assert!(include_str!("../../../etc/docs/web-servers.md").contains(self.include_line()));
         self.include(server, self.include_line());
     }
 

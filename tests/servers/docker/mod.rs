@@ -9,6 +9,7 @@ use serde_json::json;
 use crate::machines::{Machine, wait_for};
 use crate::one_file::terminal::converse;
 use crate::pair::within;
+use crate::recipes::code_blocks;
 use crate::site::{self, THREE};
 use stage::{FRA1, INSTALL, PAGE, PAR1, Proxy, Stage, compose, is_relayed, wait_until_relayed};
 
@@ -166,6 +167,10 @@ fn follow_the_page(stage: &Stage) {
         said.split("picored runs with").next().is_some_and(|plan| plan.contains("Most renewals will fail")),
         "{said}"
     );
+    if stage.proxy == Proxy::Nginx {
+        let shown = code_blocks(PAGE).next().expect("the page shows the advice");
+        assert!(shown.lines().all(|line| said.contains(line.trim())), "{said}");
+    }
     stage.write_project(fra1, |_| true);
     for line in fra1.run("grep picored /srv/site/compose.yml").lines() {
         assert!(said.contains(line.split(" #").next().unwrap_or_default().trim()), "{line}: {said}");
@@ -179,6 +184,8 @@ fn follow_the_page(stage: &Stage) {
     }
     let said = add_server(stage, par1);
     assert!(SHOWS_SUCCESS.iter().all(|line| said.contains(line) && PAGE.contains(line)), "{said}");
+    assert!(include_str!("../../../etc/docs/hand-over.md").contains(SHOWS_SUCCESS[0]));
+    assert!(include_str!("../../../etc/docs/certificates.md").contains(SHOWS_SUCCESS[1]));
     stage.wait_for_dns(&[PAR1, FRA1]);
     stage.wait_for_hand_over("on");
 }
