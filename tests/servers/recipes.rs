@@ -1,4 +1,4 @@
-//! Runs the code blocks of `etc/docs/recipes.md` on three servers that have the README's configuration.
+//! Runs the code blocks of `etc/docs/recipes.md` and `maintenance.md` on three servers that have the manual's configuration.
 //!
 //! Only secrets and waiting times differ from the page. An nginx stands in for the monitoring service, Pebble for
 //! Let's Encrypt, and a file for the mail server.
@@ -7,8 +7,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::bare;
+use crate::first_cluster::output::shows;
 use crate::machines::{Machine, Net, wait_for};
+use crate::{bare, support};
 
 pub const FRA1: &str = "203.0.113.10";
 pub const PAR1: &str = "198.51.100.7";
@@ -43,7 +44,9 @@ fn the_nightly_job_runs_on_one_server() {
 
 #[test]
 fn three_servers_that_ask_at_once_reboot_one_after_the_other() {
-    let [crontab, by_hand] = recipe("Reboot one server at a time");
+    let blocks = Vec::from_iter(code_blocks(include_str!("../../etc/docs/maintenance.md")));
+    let [on, on_output, off, off_output, run, run_output, crontab] =
+        blocks.try_into().expect("the test uses every block");
     let Some(cluster) = Cluster::start(&[]) else { return };
     let job =
         crontab.replace("0 4 * * * root ", "").replace("-- reboot", "--drain 1s --reboot -- touch /run/turn");
@@ -75,9 +78,11 @@ fn three_servers_that_ask_at_once_reboot_one_after_the_other() {
 
     let [fra1, par1, _] = cluster.servers();
     assert_eq!(fra1.run("cat /run/job"), "", "cron would mail any output");
-    fra1.run(by_hand);
-    let (code, said) = par1.code(&by_hand.replace("1h", "1s"));
+    shows(on_output, &fra1.run(on));
+    let (code, said) = par1.code("picored maint on --wait 1s");
     assert!(code == 1 && said.contains("gave up after 1s: fra1 is in maintenance for web"), "{said}");
+    shows(off_output, &fra1.run(off));
+    shows(run_output, &par1.run(&run.replace("-- apt-get -y upgrade", "--drain 1s -- true")));
 }
 
 #[test]
@@ -291,11 +296,9 @@ pub fn code_blocks(markdown: &str) -> impl Iterator<Item = &str> {
 
 /// The README's configuration for BIND, with shorter waits and only the witness that the test has.
 pub fn readme_config(server: &Machine) -> Value {
-    let init =
-        include_str!("../../etc/docs/deploy.md").split("picored-x86_64 ").nth(1).expect("the page has it");
-    let init = init.split(" -o ").next().unwrap_or_default();
-    let init = init.replace("--dns cloudflare", "--dns nsupdate --dns-server 192.0.2.53");
-    let file = server.run(&format!("picored {init} 2>/dev/null"));
+    let arguments =
+        support::init_arguments().replace("--dns cloudflare", "--dns nsupdate --dns-server 192.0.2.53");
+    let file = server.run(&format!("picored init {arguments} 2>/dev/null"));
     let mut config: Value = serde_json::from_str(&file).expect("init prints JSON");
     config["safety"]["witness"] = json!(["tcp://192.0.2.53:53"]);
     config["handlers"]["mail"]["group"] = json!("1s");

@@ -1,4 +1,4 @@
-//! Follows the setup in deploy.md literally, for BIND: once as it stands, and once with each mistake that deploy must catch.
+//! Follows the setup in first-cluster.md for BIND: once as it stands, and once with each mistake that deploy must catch.
 //!
 //! The tests provide what the page assumes: web servers, BIND, cron, and an operator who fills in the secret. They skip
 //! only `make static`.
@@ -9,45 +9,25 @@ use std::time::Duration;
 
 use crate::bare;
 use crate::machines::{Net, wait_for, wait_up_to};
+use crate::recipes::code_blocks;
 use crate::site::{DEPLOY, FILTER, NAMED, THREE, dns, furnished};
 use crate::support::{self, Folder};
 
 pub const FOR_BIND: &str = "--dns nsupdate --dns-server 192.0.2.53 --ttl 30";
 const SERVERS: [&str; 3] = ["fra1", "par1", "nyc1"];
+const PAGE: &str = include_str!("../../etc/docs/first-cluster.md");
 
-/// Returns the code blocks of the page's setup section, as (language, text).
-fn blocks() -> Vec<(String, String)> {
-    let page = include_str!("../../etc/docs/deploy.md");
-    let section = page
-        .split_once("<!-- three servers")
-        .and_then(|(_, rest)| rest.split_once("<!-- end of three servers"));
-    let section = section.expect("the page's three servers are between two comments").0;
-    let mut parts = section.split("\n```");
-    parts.next();
-    let mut found = Vec::new();
-    while let (Some(block), Some(_)) = (parts.next(), parts.next()) {
-        let (language, text) = block.split_once('\n').expect("a block has lines");
-        found.push((language.to_owned(), text.to_owned()));
-    }
-    found
+/// The page's first block that has these words.
+fn block(words: &str) -> &'static str {
+    code_blocks(PAGE).find(|block| block.contains(words)).expect(words).trim_end()
 }
 
 /// The page's `init`, changed for BIND as it says, and its deploy.
 pub fn commands_for_bind() -> [String; 2] {
-    let steps = next(&mut blocks().into_iter(), "sh");
-    assert!(include_str!("../../etc/docs/deploy.md").contains(FOR_BIND));
-    let steps = steps.replace("\\\n", "").replace("--dns cloudflare", FOR_BIND);
-    let ["make static", init, _token, deploy] = steps.lines().collect::<Vec<_>>()[..] else {
-        panic!("{steps}")
-    };
-    [init.into(), deploy.into()]
-}
-
-/// The next block, which must be in this language.
-fn next(blocks: &mut std::vec::IntoIter<(String, String)>, language: &str) -> String {
-    let (found, text) = blocks.next().expect("there is one more block");
-    assert_eq!(found, language, "{text}");
-    text
+    assert!(PAGE.contains(FOR_BIND));
+    let arguments = support::init_arguments().replace("--dns cloudflare", FOR_BIND);
+    let init = format!("target/static/picored-x86_64 init {arguments} -o ~/picored.json");
+    [init, block("scripts/deploy ~/picored.json").into()]
 }
 
 /// Each mistake: the server, the commands that make and undo it there, and what `scripts/deploy` must say.
@@ -194,9 +174,7 @@ fn make_each_mistake(net: &Net) {
 
 fn deploy_and_fail_over(net: &Net) {
     let (desk, [_, deploy]) = (net.at("desk"), commands_for_bind());
-    let mut blocks = blocks().into_iter();
-    let [_, events] = ["sh", "sh"].map(|language| next(&mut blocks, language));
-    assert!(blocks.next().is_none(), "the page has a block that this test does not run");
+    let events = block("picored events");
 
     let (code, said) = desk.code(&format!("cd /srv/picored; echo n | {deploy}"));
     let plan = said.split("What would change:").nth(1).unwrap_or_default();

@@ -257,14 +257,22 @@ pub fn wait_for_quiet(nodes: &[Daemon]) {
     });
 }
 
-/// The file that the README's `init` command writes.
+/// The arguments of `init` in first-cluster.md, with the page's variants for the home page and for mail, and without `-o`.
+pub fn init_arguments() -> String {
+    let page = include_str!("../../etc/docs/first-cluster.md");
+    let (site, mail) = ("www.example.com", "--mail you@example.com");
+    assert!(page.contains(&format!("write `{site}`")) && page.contains(&format!("add `{mail}`")));
+
+    let (_, command) = page.split_once("picored-x86_64 init ").expect("the page has it");
+    let (arguments, _) = command.split_once(" -o ").expect("it writes a file");
+    let arguments = arguments.replace("\\\n", "").replace("https://www.example.com/health.php", site);
+    format!("{arguments} {mail}")
+}
+
+/// The file that the manual's `init` command writes.
 pub fn readme_configuration() -> String {
-    let command = include_str!("../../etc/docs/deploy.md")
-        .split("picored-x86_64 init ")
-        .nth(1)
-        .expect("the page has it");
-    let words =
-        command.split(" -o ").next().unwrap_or_default().split_whitespace().filter(|word| *word != "\\");
+    let arguments = init_arguments();
+    let words = arguments.split_whitespace();
     let output = Command::new(picored()).arg("init").args(words).output().expect("the binary was built");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).expect("text")

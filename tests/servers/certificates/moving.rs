@@ -1,4 +1,4 @@
-//! Follows deploy.md from one server with a certificate to three, and then renews.
+//! Follows first-cluster.md from one server with a certificate to three, and then renews.
 //!
 //! `make certificates` sets `RENEWALS=5`. Each server then renews that often in DNS, out of it, and while another is dead.
 //! Otherwise each renews once, and only one meets the faults.
@@ -135,8 +135,10 @@ fn follow_the_page(net: &Net, web: Web) {
     assert!(code == 1 && said.contains("nyc1, par1: no certificate") && said.contains(&line), "{said}");
     wait_for_dns(net, &["fra1"]);
 
-    let step = "Add the line on every server, obtain a certificate on each server that doesn't have one yet, and deploy again.";
-    assert!(include_str!("../../../etc/docs/deploy.md").replace('\n', " ").contains(step));
+    let page = include_str!("../../../etc/docs/first-cluster.md");
+    let steps =
+        ["**4. Deploy,**", "**5. Set up nginx.**", "**6. Get the certificates,**", "**7. Deploy again.**"];
+    assert!(steps.iter().all(|step| page.contains(step)));
     for server in SERVERS {
         web.include_hand_over(net.at(server));
     }

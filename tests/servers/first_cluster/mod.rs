@@ -1,7 +1,7 @@
 //! Follows `etc/docs/first-cluster.md` and `server-down.md` with real nginx, PHP-FPM, certbot and BIND, while a visitor asks every address.
 
 mod one_file;
-mod output;
+pub mod output;
 mod systemd;
 
 use serde_json::json;
@@ -41,7 +41,9 @@ struct Page {
 
 impl Page {
     fn read() -> Self {
-        let mut blocks = code_blocks(include_str!("../../../etc/docs/first-cluster.md"));
+        let blocks = code_blocks(include_str!("../../../etc/docs/first-cluster.md"));
+        // three_servers.rs runs the block that follows the events.
+        let mut blocks = blocks.filter(|block| !block.contains("picored events"));
         let mut next = || blocks.next().expect("a block");
         assert!(next().starts_with("apt"));
         let page = Self {
