@@ -4,7 +4,10 @@
 use std::time::Instant;
 
 use crate::pair::{BY_NAME, FRA1, PAR1, Pair, Web, within};
+use crate::recipes::code_blocks;
 use crate::site;
+
+const PAGE: &str = include_str!("../../etc/docs/addresses.md");
 
 /// What goes with a change of the address.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -82,7 +85,12 @@ fn live_through(nights: &[Night]) {
         home.pair.at(name).run("picored doctor");
     }
     println!("{}", home.mails());
-    println!("{}", home.pair.at("par1").run("grep -e address-changed -e web-files /var/log/picored.log"));
+    let log = home.pair.at("par1").run("grep -e address-changed -e web-files /var/log/picored.log");
+    println!("{log}");
+
+    let shown = code_blocks(PAGE).find(|block| block.contains("address-changed")).expect("the page has it");
+    let (_time, line) = shown.split_once(' ').expect("a log line");
+    assert!(log.contains(line), "addresses.md has: {line}");
 }
 
 impl Home {

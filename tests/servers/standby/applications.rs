@@ -7,7 +7,7 @@ use serde_json::json;
 use super::promotions::while_visitors_write;
 use super::stage::{AS_SITE_USER, App, BOOK_PHP, Entries, FRA1, PAR1, Stage, Visitor, copy_as_standby};
 use super::uploads::{ENTRY, Http, promote_during_upload};
-use super::wait_for_dns;
+use super::{from_manual, wait_for_dns};
 use crate::docker::stage::{self as docker, PAGE, Proxy, compose};
 use crate::docker::{make_standby, moved_in};
 use crate::machines::{Machine, Net, wait_for, wait_up_to};
@@ -237,6 +237,12 @@ fn proposed_data(server: &Machine) -> Vec<String> {
         "mv /etc/picored.json /etc/kept; ./picored install; mv /etc/kept /etc/picored.json",
         &dialogue,
     );
+    // The manual's example has no proposal, so only the questions are compared.
+    for line in from_manual("Primary server").lines() {
+        let (question, _answer) = line.split_once(": ").expect("a question and its answer");
+        assert!(screen.contains(question), "standby.md has: {line}");
+    }
+
     let proposal =
         screen.split_once("Data to copy, or \"none\" [").and_then(|(_, rest)| rest.split_once(']'));
     proposal.expect("a proposal").0.split(' ').map(String::from).collect()

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::wait_for_dns;
+use super::{from_manual, wait_for_dns};
 use crate::first_cluster::start_php;
 use crate::machines::{Machine, Net, wait_for, wait_up_to};
 use crate::{bare, site, wordpress};
@@ -94,6 +94,14 @@ pub fn copy_as_standby(server: &Machine) {
     });
 }
 
+/// The manual's WordPress has another folder and database name than the one here.
+fn assert_install_is_as_shown(screens: &str) {
+    let shown = from_manual("refuses writes").replace("/var/www/site", "/srv/www").replace("wordpress", "wp");
+    for line in shown.lines() {
+        assert!(screens.contains(line), "standby.md has: {line}");
+    }
+}
+
 impl App {
     pub fn copy(self) -> &'static str {
         match self {
@@ -172,8 +180,9 @@ impl Stage {
         ));
         stage.fill(stage.at("fra1"));
 
-        for (_, name) in &named {
-            stage.install_with_line(name);
+        let screens: String = named.iter().map(|(_, name)| stage.install_with_line(name)).collect();
+        if app == App::WordPress {
+            assert_install_is_as_shown(&screens);
         }
         stage.wait_until_well("fra1");
         Some(stage)
@@ -319,11 +328,14 @@ impl Stage {
         (code, said)
     }
 
-    /// At a terminal, `install` adds the line itself.
-    pub fn install_with_line(&self, name: &str) {
-        assert_eq!(self.install(name).0, 0);
+    /// At a terminal, `install` adds the line itself. Returns the output.
+    pub fn install_with_line(&self, name: &str) -> String {
+        let (code, without_line) = self.install(name);
+        assert_eq!(code, 0);
         self.serve(self.at(name), wordpress::LINE);
-        assert_eq!(self.install(name).0, 0);
+        let (code, with_line) = self.install(name);
+        assert_eq!(code, 0);
+        without_line + &with_line
     }
 
     pub fn prefer(&self, name: &str) {
