@@ -75,7 +75,8 @@ def release(output: str) -> str:
 
 def copy(output: str) -> str:
     rows = [line.split("\t")[1:] for line in output.splitlines() if line.startswith("row\t")]
-    heads = ["Data", "Traffic a month", "CPU time: primary", "CPU time: standby", "Largest process", "Disk: standby"]
+    heads = ["Data", "Traffic a month", "CPU time: primary", "CPU time: standby", "The same, large table"]
+    heads += ["Largest process", "Last dump", "A week's store"]
     return record.caption("scripts/dev/copy-costs") + record.table(heads, rows)
 
 
