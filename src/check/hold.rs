@@ -176,6 +176,19 @@ mod tests {
     }
 
     #[test]
+    fn only_a_hold_that_was_just_interrupted_counts_towards_hold_up() {
+        for (outage_secs, held) in [(5, Held::ForHoldUp), (12, Held::ForFlaps), (25, Held::ForHoldUp)] {
+            let mut world = World::after_first_fall();
+            world.say(Up);
+            world.pass(5);
+            world.say(Down);
+            world.pass(outage_secs);
+            world.say(Up);
+            assert_eq!(world.hold.held(), Some(held), "after {outage_secs} s");
+        }
+    }
+
+    #[test]
     fn the_first_up_after_a_start_needs_no_hold() {
         let mut world = World::new();
         assert_eq!(world.say(Unknown), Unknown);
