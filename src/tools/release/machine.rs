@@ -1,4 +1,4 @@
-//! Decides when a turn moves from one state to the next, without I/O. etc/docs/releases.md has the same rules as a table.
+//! Decides when a turn moves from one state to the next, without I/O.
 //!
 //! The *worker* is the process of `maint run` that does the work. In each round it reports what it has observed, and the
 //! machine answers with the next step. The states follow each other in the order of [`TurnState`]. The *drain* is the wait

@@ -1,5 +1,5 @@
 //! Simulates two attackers: one replays encrypted packets, and one has the key and forges messages. These tests back
-//! the table in etc/docs/safety.md.
+//! the table in src/safety/README.md.
 
 use std::net::SocketAddr;
 

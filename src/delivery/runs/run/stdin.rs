@@ -1,6 +1,6 @@
 //! The line of JSON that a handler gets on its standard input, as picored.json(5) describes it.
 //!
-//! It says the same as the `PICORED_*` variables, and adds the state of the cluster and of each of the app's servers.
+//! It repeats most of the `PICORED_*` variables, and adds the state of the cluster and of each of the app's servers.
 //! Operators' scripts read it, so the structs below are a stable format.
 
 use core::net::IpAddr;
