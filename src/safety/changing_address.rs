@@ -14,6 +14,8 @@ use crate::view::is_private;
 const FORMER_MAX: usize = 32;
 /// For how many seconds resolvers may still have a former address in their caches.
 const CACHED_SECS: u64 = 600;
+/// The same time if the current address is lost, so that a wrong move costs only a restart.
+const CACHED_SECS_IF_LOST: u64 = 120;
 /// If the server leaves an address within this many seconds of taking it, DNS is giving two answers by turns.
 const BRIEF_SECS: u64 = 30;
 
@@ -102,14 +104,11 @@ impl AddressMemory {
         }
 
         let earlier = former.iter().find(|former| former.addr == found);
-        // A lost address is worth nothing. But just after a move, the peers may not know the new one yet.
-        if peers == PeerView::Lost && now.abs_diff(self.since) >= BRIEF_SECS {
-            return Ok(true);
-        }
         if peers != PeerView::Alone {
             // A provider may assign a former address again. But soon after a move, the answer has come from a cache.
+            let cached_secs = if peers == PeerView::Lost { CACHED_SECS_IF_LOST } else { CACHED_SECS };
             return Ok(earlier
-                .is_none_or(|earlier| earlier.was_brief || now.abs_diff(earlier.left_at) >= CACHED_SECS));
+                .is_none_or(|earlier| earlier.was_brief || now.abs_diff(earlier.left_at) >= cached_secs));
         }
 
         match self_test(found) {
@@ -166,9 +165,9 @@ mod tests {
     }
 
     #[test]
-    fn it_leaves_a_lost_address_for_any_other() {
-        assert_eq!(decide(OLD, Lost, 29, [Silence; 2]), Ok(false));
-        assert_eq!(decide(OLD, Lost, 30, [Silence; 2]), Ok(true));
+    fn it_returns_sooner_from_a_lost_address() {
+        assert_eq!(decide(OLD, Lost, 119, [Silence; 2]), Ok(false));
+        assert_eq!(decide(OLD, Lost, 120, [Silence; 2]), Ok(true));
     }
 
     #[test]
