@@ -6,7 +6,9 @@ mod silent_peer;
 mod sites;
 mod upgrade;
 
-use crate::site::{DEPLOY, FILTER};
+use serde_json::json;
+
+use crate::site::{self, DEPLOY, FILTER};
 use sites::{SERVERS, SITES, START_APPS, STOP_APPS, Sites, VISITOR, Web};
 
 const PAR1: &str = "198.51.100.7";
@@ -164,12 +166,17 @@ fn nobody_gains_rights(sites: &Sites) {
 fn a_doubled_header_is_found_and_deploy_ends_that(sites: &Sites) {
     let rename = |from, to| SERVERS.map(|server| sites.edit(server, &format!("s/{from}/{to}/")));
 
+    // Otherwise the daemon may update its files before `doctor` has looked.
+    site::edit(sites.at("desk"), |file| file["safety"]["without"] = json!(["web-updates"]));
+    sites.deploy("");
+
     rename("X-Frame-Options", "Access-Control-Allow-Origin");
     let said = sites.at("fra1").code("picored doctor").1;
     assert!(said.contains("the home page has another or a second access-control-allow-origin"), "{said}");
 
     assert!(sites.deploy("").contains("The hand-over works"));
     rename("Access-Control-Allow-Origin", "X-Frame-Options");
+    site::edit(sites.at("desk"), |file| file["safety"]["without"] = json!([]));
     sites.deploy("");
     sites.wait_until_well();
 }
