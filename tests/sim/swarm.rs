@@ -479,6 +479,12 @@ fn with_doors(seed: u64) -> Recipe {
     Recipe { backup, has_doors: true, has_wrong_answers: true, ..Recipe::draw(seed) }
 }
 
+/// Three servers die, while the DNS handler hangs on the runner.
+#[test]
+fn another_node_takes_over_from_a_handler_that_hangs() {
+    story(8_253_638, Recipe { has_old_nodes: true, ..Recipe::draw(8_253_638) });
+}
+
 /// The same seed gives the same history.
 #[test]
 fn a_seed_repeats_its_run_exactly() {

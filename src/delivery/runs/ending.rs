@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use super::context::Outbox;
 use super::output::{LastRun, ReportKind};
-use super::retry::{RunResult, retry_after};
+use super::retry::{FAILURES_MAX, RunResult, retry_after};
 use super::run_state::RunState;
 use crate::delivery::inputs::config::{Config, Mode};
 use crate::time::Instant;
@@ -17,8 +17,12 @@ impl RunState {
     /// Counts and reports the failure of the last run.
     pub fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         self.last_failure = self.last.as_deref().map(LastRun::last_line).unwrap_or_default().into();
-        let was_paused = self.retry.is_paused(now);
+        let was_paused = self.retry.is_paused(now) && self.retry.failures >= FAILURES_MAX;
         self.retry.failed(now, result, &mut out.rng);
+        let has_timed_out = self.last.as_ref().is_some_and(|last| now.since(last.started) >= config.timeout);
+        if has_timed_out && config.mode == Mode::Sync && config.place.is_one() {
+            self.retry.handle_timeout(now);
+        }
         // Even a run that counts as failed may have asked for a wait. An `event` handler gets that wait, because a chat
         // service may ban a sender that retries too soon. A DNS handler does not need it, because it keeps track of its
         // provider's limits itself.

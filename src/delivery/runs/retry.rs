@@ -1,7 +1,8 @@
 //! The Retry rule: after a failed run this node backs off, then lets other nodes go first, or gives up.
 //!
-//! The *backoff* is the wait before the next attempt. After several failures in a row the node is also *paused*: it only
-//! runs if no other node can. It *gives up*, until a reload, if the exit code says that the handler cannot work here.
+//! The *backoff* is the wait before the next attempt. After several failures in a row, or one timeout, the node is also
+//! *paused*: it only runs if no other node can. It *gives up*, until a reload, if the exit code says that the handler
+//! cannot work here.
 //!
 //! A run may also ask to be *postponed*, for example at a provider's rate limit. For a limited time that is no failure.
 
@@ -21,6 +22,9 @@ const BACKOFF_JITTER_PERCENT: u32 = 20;
 pub const FAILURES_MAX: u32 = 3;
 /// For how long a node that keeps failing lets the others go first.
 const PAUSE: Duration = Duration::from_secs(600);
+/// For how long the others go first after a run has timed out. They are asked at once, because two more timeouts would
+/// take minutes.
+const PAUSE_AFTER_TIMEOUT: Duration = Duration::from_secs(60);
 /// The prefix of the line with which a run asks to be repeated later. A number of seconds follows, and the run must
 /// exit with 75.
 pub const RETRY_AFTER: &str = "PICORED_RETRY_AFTER=";
@@ -105,6 +109,11 @@ impl RetryState {
         }
     }
 
+    /// Lets the other nodes go first for a short while.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.paused_until = self.paused_until.max(Some(now + PAUSE_AFTER_TIMEOUT));
+    }
+
     /// Plans the next attempt after `wait`. Returns false if the runs would then have been postponed for too long in
     /// total. The run then counts as failed.
     pub fn postpone(&mut self, now: Instant, wait: Duration, removes: bool) -> bool {
@@ -136,7 +145,7 @@ impl RetryState {
     pub fn nothing_due(&mut self, now: Instant, place: Place) {
         self.is_overtaken = true;
         // `None` compares as less than any time, so this is true if there is no wait.
-        let has_waited = self.paused_until.or(self.retry_at) <= Some(now);
+        let has_waited = self.paused_until.max(self.retry_at) <= Some(now);
         if !self.gave_up && (has_waited || !place.is_one()) {
             self.succeeded();
         }

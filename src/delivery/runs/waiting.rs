@@ -37,7 +37,7 @@ pub enum Waiting {
     Backoff { until: Instant },
     /// The last run has asked to be repeated later. `why` is its last line.
     Postponed { until: Instant, why: Box<str> },
-    /// Runs keep failing here, so other nodes go first for a while.
+    /// Runs keep failing here, or one has timed out, so other nodes go first for a while.
     Paused,
     /// The handler has exited with a fatal code, and does not run here until a reload.
     GaveUp,
@@ -122,7 +122,7 @@ impl fmt::Display for Waiting {
             Self::Group { .. } => write!(f, "collecting events for one message"),
             Self::Backoff { .. } => write!(f, "backoff"),
             Self::Postponed { why, .. } => write!(f, "postponed: {why}"),
-            Self::Paused => write!(f, "failed three times in a row, so another node takes over"),
+            Self::Paused => write!(f, "has failed here, so another node takes over"),
             Self::GaveUp => write!(f, "disabled on this node until `picored reload`"),
             Self::Verify { nodes } => write!(f, "testing the public address of {}", nodes.join(", ")),
             Self::Shutdown => write!(f, "picored is shutting down"),

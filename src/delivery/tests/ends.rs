@@ -21,7 +21,7 @@ fn a_run_that_takes_too_long_gets_term_and_five_seconds_later_kill_and_has_faile
     scene.run_for(secs(60));
     assert_eq!(signals(&mut scene), [Signal::Kill]);
     scene.end(id, 0);
-    assert_eq!(scene.tag_shown(), "i:1:?", "exit 0 after TERM is no success");
+    assert_eq!(scene.tag_shown(), "f:1:?", "exit 0 after TERM is no success, and the others go first");
 }
 
 #[test]

@@ -130,11 +130,15 @@ fn is_retried(first: [Behaviour; 2], limit: Duration) {
     for_seeds(5, |seed| {
         let mut world = web(seed, 3);
         let since = world.now;
-        for name in world.names() {
-            world.script(&name, first);
-        }
         world.set_health("n2", "web", Health::Down);
-        world.expect_within(DOWN_WITHIN + limit, "a retry did it", |world| world.records_are_right());
+        // The first two runs fail, on whichever nodes they are.
+        world.expect_within(DOWN_WITHIN + limit, "a retry did it", |world| {
+            let next = first.get(world.outside.starts_since(since).count()).copied();
+            for node in &mut world.nodes {
+                node.behaviour = next.unwrap_or(Behaviour::Succeed);
+            }
+            world.records_are_right()
+        });
         let starts: Vec<_> = world.outside.starts_since(since).collect();
         assert!(starts.len() >= 3, "{}", world.blame("two failures, and a success, are three runs"));
         for pair in starts.windows(2) {

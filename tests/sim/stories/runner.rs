@@ -338,3 +338,16 @@ fn a_takeover_waits_unless_the_runner_saw_its_handler_die() {
         }
     });
 }
+
+/// Goal: a handler that hangs on one node delays a removal by one timeout, and not by three.
+#[test]
+fn another_node_runs_at_once_after_a_timeout() {
+    for_seeds(5, |seed| {
+        let mut world = web(seed, 3);
+        let runner = runner(&world);
+        world.node_mut(&runner).behaviour = Behaviour::Hang;
+        world.set_health(&others(&world, &runner)[0], "web", Health::Down);
+        world.expect_within(DOWN_WITHIN, "the run begins", |world| !world.node(&runner).runs.is_empty());
+        is_right(&mut world, PATIENCE, "another node has removed the address");
+    });
+}
