@@ -55,7 +55,7 @@ names! {
 /// What this server gets when it requests its site at a public address.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum SelfTest {
-    /// The site answers.
+    /// The site answers, or at least shows its certificate.
     Site,
     /// The port is open, but the answer is not the site's.
     Stranger,

@@ -6,6 +6,8 @@ use core::time::Duration;
 use std::fs;
 use std::path::Path;
 
+use crate::check::attempt::Target;
+use crate::check::names;
 use crate::config::Config;
 use crate::control::children::upkeep::AddressQuestion;
 use crate::driver::blocking;
@@ -37,7 +39,7 @@ pub fn run(path: &Path, question: AddressQuestion) -> Result<Option<IpAddr>, Str
     result
 }
 
-/// Sends `addr` the request with which the other servers would verify this one.
+/// Tests `addr` at the endpoint at which the other servers would verify this one.
 fn self_test(config: &Config, addr: IpAddr) -> SelfTest {
     let served = config.agent.apps.iter().filter(|app| app.check.is_served());
     let mut result = SelfTest::Silence;
@@ -49,13 +51,23 @@ fn self_test(config: &Config, addr: IpAddr) -> SelfTest {
         // If `verify` tests only the port, it cannot tell the site from a stranger.
         let request = verify.target(addr);
         if request != port {
-            if blocking::attempt(&request, PROBE_TIMEOUT).passed() {
+            if blocking::attempt(&proof_of_identity(request), PROBE_TIMEOUT).passed() {
                 return SelfTest::Site;
             }
             result = SelfTest::Stranger;
         }
     }
     result
+}
+
+/// The least that tells the site from a stranger. Its certificate does, even while the application fails.
+fn proof_of_identity(request: Target) -> Target {
+    match &request {
+        Target::Http(http) if http.tls.as_ref().is_some_and(|tls| !tls.any_certificate) => {
+            names::handshake(http, &http.host)
+        }
+        _ => request,
+    }
 }
 
 /// Writes the file. If the disk is full, the file is deleted instead, so that the next start asks DNS.

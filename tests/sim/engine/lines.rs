@@ -13,7 +13,7 @@ use crate::engine::disk::Memory;
 use crate::engine::event_loop::What;
 use crate::engine::net::INTERNET;
 use crate::engine::node::{Health, Node};
-use crate::engine::settings::{first_address, host_of};
+use crate::engine::settings::{Protocol, first_address, host_of};
 use crate::engine::world::World;
 
 /// The line of a server whose `publish` has a host name.
@@ -151,8 +151,9 @@ impl World {
         }
         match node.health[0] {
             Health::Up if !node.lacks_text => SelfTest::Site,
-            Health::Up | Health::Wrong | Health::Hang => SelfTest::Stranger,
             Health::Down => SelfTest::Silence,
+            _ if self.settings.protocol == Protocol::Https => SelfTest::Site,
+            Health::Up | Health::Wrong | Health::Hang => SelfTest::Stranger,
         }
     }
 }
