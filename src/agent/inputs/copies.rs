@@ -14,7 +14,7 @@ use crate::check::version::Reading;
 use crate::delivery::{Delivery, EventKind};
 use crate::membership::Membership;
 use crate::safety::copies::{self, CopyFacts, CopyState, Peer, Version};
-use crate::safety::ranking::tags::HeldOut;
+use crate::safety::ranking::tags::{HeldOut, has_reported_missing_text};
 use crate::tags::Name;
 use crate::time::Instant;
 
@@ -71,7 +71,10 @@ impl Agent {
         }
 
         // An app whose checks say down may still stay in, as during an overload. It has then not failed.
-        let has_failed = own.checks.state() == AppState::Down && !own.can_serve();
+        // Nor has it failed if it lacks only the text, like all others. Its checks are about to go by the status alone.
+        let lacks_common_text =
+            own.checks.findings().is_mismatch && all_others_lack_text(&self.membership, me, own.name());
+        let has_failed = own.checks.state() == AppState::Down && !own.can_serve() && !lacks_common_text;
         let facts = CopyFacts {
             release: self.identity.release,
             peers: &peers,
@@ -134,6 +137,13 @@ pub fn report(now: Instant, me: &str, own: &mut OwnApp, delivery: &mut Delivery)
     }
     own.logged_copy_alarm = kind.is_alarm();
     Some(event_text::of_own_app(now, kind, own.name(), &text))
+}
+
+/// Whether no other running server of the app has the text that its checks look for.
+fn all_others_lack_text(membership: &Membership, me: &str, app: &str) -> bool {
+    let others =
+        membership.members().filter(|member| *member.name != *me && member.tags().has(Name::App(app)));
+    others.filter(|member| member.state.is_running()).all(|member| has_reported_missing_text(member, app))
 }
 
 /// The other servers of the app. Failed ones are included, because their last tags still show which release they have.

@@ -66,7 +66,7 @@ impl SelfReport {
             // Strain counts only for a member that is known to run, and not just according to the state file.
             strain: if member.state.is_running() && member.heard { strain } else { None },
             latest: tags.get(Name::Latest(app)).and_then(Latest::parse),
-            lacks_text: tags.has(Name::MissingText(app)),
+            lacks_text: has_reported_missing_text(member, app),
         }
     }
 
@@ -99,6 +99,11 @@ pub fn follows_single_results(name: Name<'_>) -> bool {
 /// Whether a server says that it has lost its addresses for `app`. `tag` gives the value of one of its tags.
 pub fn has_reported_lost_address<'a>(app: &str, tag: impl Fn(Name<'_>) -> Option<&'a str>) -> bool {
     tag(Name::Finding(app)) == Some(Verdict::Unreachable.as_str())
+}
+
+/// Whether a member says that its page lacks the text that the checks look for.
+pub fn has_reported_missing_text(member: &Member, app: &str) -> bool {
+    member.tags().has(Name::MissingText(app))
 }
 
 /// Whether a member's last tags show strain, even if it has failed since.
