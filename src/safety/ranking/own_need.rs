@@ -39,14 +39,16 @@ impl Site<'_> {
     /// How much the site needs `server`.
     ///
     /// Case `pending-neutral`: another server whose verdict is pending does not change whether `server` is needed. The
-    /// cause is usually a restart of picored.
+    /// cause is usually a restart of picored. But one that has failed its last check replaces nobody.
     pub fn need_for(&self, server: &Instance, policy: &AppPolicy) -> Need {
         // Another server can replace `server` if it is well. One with a pending verdict (`Rank::Unknown`) is counted in
         // the way that changes nothing. If `server` is impaired and announces `up` because it is needed, the pending
         // one does not count, so `server` stays. Otherwise the pending one counts, so `server` is not brought in.
         let is_helping = server.is_up() && server.verdict().rank() == Rank::Impaired;
         let good_enough = if is_helping { Rank::Well } else { Rank::Unknown };
-        let counts = |other: &Instance| other.verdict().rank() <= good_enough && self.has(other);
+        let counts = |other: &Instance| {
+            other.verdict().rank() <= good_enough && !other.fails_to_start() && self.has(other)
+        };
 
         let is_short = !can_do_without(server, self.instances, policy, &counts);
         let is_strained = |other: &Instance| other.strain().is_some();

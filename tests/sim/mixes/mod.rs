@@ -153,8 +153,8 @@ fn mixes_with_a_pool() {
 #[test]
 fn seeds_that_once_failed_with_a_wrong_check_or_a_lost_address() {
     [
-        28, 1_457_142, 1_506_727, 4_100_011, 7_259_677, 12_196_153, 15_231_118, 16_543_872, 16_912_651,
-        17_271_853, 17_646_783, 20_056_178, 20_056_197, 20_056_213,
+        28, 1_457_142, 1_506_727, 4_100_011, 7_259_677, 8_253_633, 12_196_153, 15_231_118, 16_543_872,
+        16_912_651, 17_271_853, 17_646_783, 20_056_178, 20_056_197, 20_056_213,
     ]
     .into_iter()
     .for_each(play_with_a_wrong_check);
@@ -165,7 +165,13 @@ fn seeds_that_once_failed_with_a_wrong_check_or_a_lost_address() {
 
 #[test]
 fn seeds_that_once_failed_with_a_changing_address() {
-    [3, 47, 53, 5_879_685].into_iter().for_each(play_with_a_changing_address);
+    [3, 47, 53, 5_879_641, 5_879_685].into_iter().for_each(play_with_a_changing_address);
+}
+
+/// The new server fails its first checks, while the others are slow.
+#[test]
+fn a_server_that_fails_to_start_replaces_no_slow_one() {
+    play_with_a_pool(41_000_035);
 }
 
 #[test]

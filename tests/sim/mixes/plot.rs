@@ -140,6 +140,9 @@ impl Plot {
         }
 
         changes.sort_by_key(|(at, ..)| *at);
+        if std::env::var_os("TRACE").is_some() {
+            println!("the plot: {changes:?}");
+        }
         Self {
             changes,
             done: 0,
