@@ -253,8 +253,15 @@ fn seems_withdrawn(world: &World, node: &Node) -> bool {
 }
 
 fn is_heard(plot: &Plot, node: &Node) -> bool {
-    let has_joined = plot.without_vote != Some(node.index) || !node.joined.is_empty();
-    node.is_running() && plot.apart != Some(node.index) && !node.is_behind_its_line() && has_joined
+    node.is_running()
+        && plot.apart != Some(node.index)
+        && !node.is_behind_its_line()
+        && has_joined(plot, node)
+}
+
+/// Nobody can know of a pool's new server before it has reached another one.
+fn has_joined(plot: &Plot, node: &Node) -> bool {
+    plot.without_vote != Some(node.index) || !node.joined.is_empty()
 }
 
 fn voters<'a>(world: &'a World, plot: &'a Plot) -> impl Iterator<Item = &'a Node> {
@@ -359,7 +366,9 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
     if is_short && world.outside.mails.last().is_none_or(|mail| mail.told.summary.contains("all is well")) {
         return Some(format!("DNS has only {in_dns:?}, but no mail says so"));
     }
-    let has_outage = |node: &Node| quality(world, node) > Quality::Impaired && !seems_withdrawn(world, node);
+    let has_outage = |node: &Node| {
+        quality(world, node) > Quality::Impaired && !seems_withdrawn(world, node) && has_joined(plot, node)
+    };
     if world.nodes.iter().any(has_outage) && is_heard(plot, &world.nodes[0]) && world.incidents().is_empty() {
         return Some("the history has no outage".into());
     }

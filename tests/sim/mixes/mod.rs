@@ -168,10 +168,9 @@ fn seeds_that_once_failed_with_a_changing_address() {
     [3, 47, 53, 5_879_641, 5_879_685].into_iter().for_each(play_with_a_changing_address);
 }
 
-/// The new server fails its first checks, while the others are slow.
 #[test]
-fn a_server_that_fails_to_start_replaces_no_slow_one() {
-    play_with_a_pool(41_000_035);
+fn seeds_that_once_failed_with_a_pool() {
+    [41_000_035, 41_000_071].into_iter().for_each(play_with_a_pool);
 }
 
 #[test]
