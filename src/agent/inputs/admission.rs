@@ -56,9 +56,14 @@ impl Agent {
 
         let has_no_observed_app = observed.peek().is_none();
         let is_pinged = moved_to.is_none() || self.membership.was_pinged();
+        // The address may be from an outdated answer. Only a server that serves is worth that risk.
+        let is_worth_it = moved_to.is_none() || self.apps.iter().any(OwnApp::can_serve);
         self.identity.admission = if is_pinged && (has_no_observed_app || observed.any(is_reached)) {
             Admission::Granted
-        } else if others.peek().is_some() && others.all(|other| other.verdict() == Verdict::Dead) {
+        } else if is_worth_it
+            && others.peek().is_some()
+            && others.all(|other| other.verdict() == Verdict::Dead)
+        {
             Admission::Needed
         } else {
             Admission::Awaited

@@ -37,7 +37,7 @@ impl Agent {
         let Some(ended_at) = self.address_search.ended_at else { return Some(self.lateness.last_input) };
 
         let is_unreached =
-            self.membership.lost_address().is_some() || self.identity.admission == Admission::Awaited;
+            self.membership.lost_address().is_some() || self.identity.admission != Admission::Granted;
         // The peers do not notice a change if gossip uses another address, as in a VPN.
         let is_unknown = !self.has_heard_peer() || self.identity.advertise.ip() != addr;
         let pause = match (is_unreached, is_unknown) {
