@@ -57,6 +57,8 @@ impl Chooser<'_> {
         match (instance.member, instance.effective()) {
             // Other nodes have found it silent or unreachable.
             _ if instance.fault.is_some() => Choice::Remove,
+            // A stranger may have its address. That is not held either, because a lost run makes it count as published.
+            _ if instance.has_lost_address() && !instance.forced => Choice::Remove,
             (State::Alive | State::Suspect, AppState::Up) => self.choose_up(instance),
             (State::Alive | State::Suspect, AppState::Unknown) if instance.untried.is_some() => {
                 self.choose_untried(instance)
