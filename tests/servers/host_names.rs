@@ -76,6 +76,24 @@ fn a_server_that_has_moved_with_an_invalid_certificate_can_renew_it() {
     home.wait_until_repaired();
 }
 
+/// Nobody else can test the address. The daemon's child is run by hand, so that each answer is judged once.
+#[test]
+fn a_lone_server_knows_its_address_by_the_certificate_while_its_site_fails() {
+    let Some(mut home) = Home::new() else { return };
+    let par1 = home.pair.at("par1");
+    par1.run(&format!("kill -9 $(cat /run/crond.pid) {}; touch /broken", par1.daemon()));
+    home.dial();
+
+    let locate = |found: &str| {
+        home.set_host_name(found);
+        home.pair.at("par1").code("printf '192.0.2.77 alone' | picored __upkeep locate /etc/picored.json").1
+    };
+    assert!(locate(PAR1).contains("something else than the site answers there"));
+    // This stands for a router that forwards the port from inside too.
+    home.pair.at("par1").run(&format!("ip address add {}/32 dev lo", home.address()));
+    assert_eq!(locate(home.address()).trim(), home.address());
+}
+
 fn live_through(nights: &[Night]) {
     let Some(mut home) = Home::new() else { return };
     for &night in nights {
