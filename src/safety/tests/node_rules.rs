@@ -253,6 +253,13 @@ fn a_node_that_left_or_was_forgotten_loses_its_vote_at_once() {
 }
 
 #[test]
+fn an_initial_voter_that_left_votes_again_once_it_is_known_to_have_come_back_and_failed() {
+    let mut scene = Scene::default();
+    assert_eq!(scene.counts(0, "AB-cd"), (2, 3));
+    assert_eq!(scene.counts(1, "ABcd"), (2, 4));
+}
+
+#[test]
 fn voters_do_not_shrink_before_the_first_run_and_all_must_be_seen() {
     let mut scene = Scene { no_record: true, ..Scene::default() };
     assert_eq!(scene.sees(0, "ABc").never_seen.as_deref(), Some("c"));

@@ -76,11 +76,7 @@ packed! {
 impl Voters {
     /// Updates the voters and counts the votes.
     pub fn update(&mut self, now: Instant, view: &View<'_>) -> Votes {
-        // Members that have left lose their votes. This node keeps its own when it leaves, because the next process
-        // restores this list.
-        for left in view.members.iter().filter(|member| member.left && **member.name != *view.me) {
-            self.drop(left.name);
-        }
+        self.update_dropped(view);
         let next_transfer = self.transfer_votes(now, view);
         if let Some(voters) = &mut self.voters {
             insert(voters, view.me, None);
@@ -120,6 +116,21 @@ impl Voters {
             self.stable_since.map(|since| since + wait).filter(|&at| is_change_pending && at > now);
         self.next_change_at = earliest([change_at, next_transfer]);
         votes
+    }
+
+    /// Takes the votes from the members that have left. This node keeps its own when it leaves, because the next process
+    /// restores the list.
+    ///
+    /// A member that has come back is one of the initial voters again, even if this node has only heard that it has failed
+    /// since. It may be running on the other side of a split.
+    fn update_dropped(&mut self, view: &View<'_>) {
+        for member in view.members {
+            if member.left && **member.name != *view.me {
+                self.drop(member.name);
+            } else if !self.dropped.is_empty() && member.replaced_by.is_none() {
+                remove(&mut self.dropped, member.name);
+            }
+        }
     }
 
     /// Lets a node vote again that has been away. Call it only while the unsuspected voters are a majority, so that no
@@ -165,8 +176,8 @@ impl Voters {
         is_stable && may_change && self.voters.as_ref() != Some(&self.alive)
     }
 
-    /// Updates the list of live nodes. Each of them is added to `seen`, and removed from `dropped`. Those that are back
-    /// without a vote go into `returned`.
+    /// Updates the list of live nodes. Each of them is added to `seen`. Those that are back without a vote go into
+    /// `returned`.
     fn update_alive(&mut self, view: &View<'_>) {
         debug_assert!(view.members.is_sorted_by_key(|member| member.name));
         let alive = view.members.iter().filter(|member| member.alive).map(|member| member.name);
@@ -180,12 +191,6 @@ impl Voters {
                 if (view.is_pool || has(&self.seen, name)) && !self.has_vote(name) {
                     self.returned.push(name.clone());
                 }
-            }
-        }
-
-        if !self.dropped.is_empty() {
-            for name in self.alive.iter() {
-                remove(&mut self.dropped, name);
             }
         }
 
