@@ -299,14 +299,15 @@ fn swarm_with_a_half_set_up() {
     search(12, |seed| story(seed, Recipe { is_half_set_up: true, is_readme: true, ..Recipe::draw(seed) }));
 }
 
-/// Two thirds of these clusters have spare servers, and a fifth has old nodes.
 #[test]
 fn swarm_with_a_reserve() {
-    search(8, |seed| {
-        let backup = (!seed.is_multiple_of(3)).then(|| Backup::new(2 + seed as usize % 2, Vec::new()));
-        let has_old_nodes = seed.is_multiple_of(5);
-        story(seed, Recipe { has_reserve: true, backup, has_old_nodes, ..Recipe::draw(seed) });
-    });
+    search(8, |seed| story(seed, with_a_reserve(seed)));
+}
+
+/// Two thirds of these clusters have spare servers, and a fifth has old nodes.
+fn with_a_reserve(seed: u64) -> Recipe {
+    let backup = (!seed.is_multiple_of(3)).then(|| Backup::new(2 + seed as usize % 2, Vec::new()));
+    Recipe { has_reserve: true, backup, has_old_nodes: seed.is_multiple_of(5), ..Recipe::draw(seed) }
 }
 
 /// A runner with a full disk writes DNS, is cut off at once, and crashes.
@@ -325,6 +326,18 @@ fn a_site_that_fails_to_start_delays_the_others_only_by_its_grace() {
 #[test]
 fn a_node_learns_that_a_member_has_failed_after_its_goodbye() {
     story(12_153_780, Recipe { has_old_nodes: true, ..Recipe::draw(12_153_780) });
+}
+
+/// A member leaves, returns on the other side of a split, and dies there, before any list of voters has been stable.
+#[test]
+fn a_member_that_has_failed_after_its_goodbye_is_an_initial_voter() {
+    story(41_000_211, Recipe { has_old_nodes: true, ..Recipe::draw(41_000_211) });
+}
+
+/// Fifteen of twenty servers die in two waves, and the quorum is off.
+#[test]
+fn dead_relays_do_not_slow_the_probes_of_the_survivors() {
+    story(8_253_627, with_a_reserve(8_253_627));
 }
 
 /// For three minutes, a server with many sites sends gossip and receives none.

@@ -60,7 +60,7 @@ impl Membership {
     /// Gives a nack to the probe, the watch or the operator's ping that it belongs to.
     pub(in crate::membership) fn handle_nack(&mut self, now: Instant, seq: u32) {
         if let Some(probe) = &mut self.prober.probe
-            && probe.handle_nack(seq)
+            && probe.handle_nack(seq, now + self.config.timing.probe_timeout)
         {
             return;
         }

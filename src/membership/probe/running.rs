@@ -22,6 +22,8 @@ pub(in crate::membership) struct RunningProbe {
     pub ask_others_at: Option<Instant>,
     /// When the probe fails unless it has been answered.
     pub ends: Instant,
+    /// When it would fail with a perfect health score. A worse score makes `ends` later.
+    pub usual_end: Instant,
     /// This machine could not send the ping. That alone is no reason for a suspicion.
     pub send_failed: bool,
     /// The relays that we could send a request to.
@@ -58,11 +60,15 @@ impl RunningProbe {
     }
 
     /// Counts a nack. Returns false if it belongs to another ping.
-    pub fn handle_nack(&mut self, seq: u32) -> bool {
+    ///
+    /// A nack shows that answers reach this node, so the probe ends by `deadline`, however bad the health score is. Otherwise
+    /// the survivors of a large outage would take the dead relays for their own fault, and need minutes to probe everybody.
+    pub fn handle_nack(&mut self, seq: u32, deadline: Instant) -> bool {
         if self.relayed_seq != Some(seq) {
             return false;
         }
         self.nacks = (self.nacks + 1).min(self.nacks_wanted);
+        self.ends = deadline.clamp(self.usual_end, self.ends);
         true
     }
 

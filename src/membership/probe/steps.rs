@@ -23,7 +23,7 @@ const TCP_PING_FROM: u8 = 3;
 
 impl Membership {
     /// Pings the member with the index `at`.
-    pub(super) fn start_probe(&mut self, now: Instant, at: usize) {
+    pub(in crate::membership) fn start_probe(&mut self, now: Instant, at: usize) {
         let member = &self.table.members()[at];
         let (node, addr, incarnation) = (member.name.clone(), member.addr, member.incarnation);
         // The ping to a suspect also tells it of the suspicion, so that it can deny that at once.
@@ -37,6 +37,7 @@ impl Membership {
             seq,
             ask_others_at: Some(now + self.config.timing.probe_timeout),
             ends: now + self.prober.awareness.scale(self.config.timing.probe_interval),
+            usual_end: now + self.config.timing.probe_interval,
             send_failed: false,
             relays: Vec::new(),
             relayed_seq: None,

@@ -44,6 +44,28 @@ fn missing_nacks_raise_the_probers_health_score() {
     assert!(worst_score(&mut net, &[0], 10 * SECOND) >= 2);
 }
 
+/// How long node 0, with the worst health score, waits for the stopped member d. Its relays are b and c.
+fn probe_time(stopped: &[usize]) -> Duration {
+    let mut net = with_time_for_nacks();
+    stopped.iter().for_each(|&node| net.stopped[node] = true);
+    let began = net.now;
+    let node = &mut net.nodes[0];
+    node.prober.awareness.apply(7);
+    let at = node.members().iter().position(|member| *member.name == *"d").expect("it has joined");
+    node.start_probe(began, at);
+
+    while net.nodes[0].prober.probe.as_ref().is_some_and(|probe| probe.usual_end == began + 3 * SECOND) {
+        net.run(SECOND / 10);
+    }
+    net.now.since(began)
+}
+
+#[test]
+fn a_bad_health_score_prolongs_a_probe_only_if_no_relay_answers() {
+    assert_eq!(probe_time(&[2, 3]), 3 * SECOND);
+    assert_eq!(probe_time(&[1, 2, 3]), 24 * SECOND);
+}
+
 #[test]
 fn one_cut_link_makes_nobody_suspect_while_there_is_a_relay() {
     let mut net = Net::new(&NAMES[..3]);
