@@ -129,7 +129,8 @@ impl Judge {
 
     /// Whether DNS may leave out a server for a worse one, or for none.
     fn may_leave_out(&self, world: &World, plot: &Plot, out: &Node, kept: Option<&Node>) -> bool {
-        let is_old = self.has_missed_release && plot.behind.is_some_and(|(server, _)| server == out.index);
+        let is_behind = plot.behind.is_some_and(|(server, _)| server == out.index);
+        let is_old = (self.has_missed_release && is_behind) || is_new_with_another_site(world, plot, out);
         let at_worst = quality(world, out).max(if is_old || out.was_impaired() {
             Quality::Impaired
         } else {
@@ -264,6 +265,14 @@ fn has_joined(plot: &Plot, node: &Node) -> bool {
     plot.without_vote != Some(node.index) || !node.joined.is_empty()
 }
 
+/// A pool admits a new server only if it shows the same site as another. Nothing tells whether a different one is newer.
+fn is_new_with_another_site(world: &World, plot: &Plot, node: &Node) -> bool {
+    let mut others = world.nodes.iter().filter(|other| other.index != node.index && is_heard(plot, other));
+    plot.newcomer == Some(node.index)
+        && plot.behind.is_some()
+        && others.all(|other| other.site_version != node.site_version)
+}
+
 fn voters<'a>(world: &'a World, plot: &'a Plot) -> impl Iterator<Item = &'a Node> {
     world.nodes.iter().filter(|node| plot.without_vote != Some(node.index))
 }
@@ -378,7 +387,8 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
 fn possible_verdicts(world: &World, plot: &Plot, node: &Node) -> &'static [&'static str] {
     const IMPAIRED: [&str; 9] =
         ["well", "recovered", "flapping", "old-copy", "strained", "slow", "flaky", "failing", "down"];
-    let is_old = plot.behind.is_some_and(|(server, _)| server == node.index);
+    let is_old = plot.behind.is_some_and(|(server, _)| server == node.index)
+        || is_new_with_another_site(world, plot, node);
     let is_backup =
         world.settings.backup.is_some() && plot.is_only_unheard(node.index) && !node.was_impaired();
 

@@ -91,6 +91,8 @@ pub struct Plot {
     pub database_returns_at: Option<Instant>,
     /// The new member of a pool, until a majority of the others has met it.
     pub without_vote: Option<usize>,
+    /// The new member of a pool.
+    pub newcomer: Option<usize>,
 }
 
 impl Plot {
@@ -143,6 +145,7 @@ impl Plot {
         if std::env::var_os("TRACE").is_some() {
             println!("the plot: {changes:?}");
         }
+        let newcomer = world.nodes.iter().position(|node| node.life == 0);
         Self {
             changes,
             done: 0,
@@ -152,7 +155,8 @@ impl Plot {
             without_address: None,
             behind: None,
             database_returns_at,
-            without_vote: world.nodes.iter().position(|node| node.life == 0),
+            without_vote: newcomer,
+            newcomer,
         }
     }
 
