@@ -646,10 +646,12 @@ impl Case<'_> {
         })
     }
 
-    /// A failed member that serves returns if too few others are well, or one is impaired.
+    /// A failed member that serves returns if too few others are well, or one is impaired. An old copy is not well.
     fn helps_without_picored(&self, world: &World, addr: IpAddr) -> bool {
         let is_well = |shown: &&Shown| {
-            shown.is_good() && shown.addrs.iter().all(|addr| self.may_go(world, *addr).is_err())
+            shown.is_good()
+                && !has_old_copy(world, world.node(&shown.node))
+                && shown.addrs.iter().all(|addr| self.may_go(world, *addr).is_err())
         };
         let is_short = self.told.members.iter().filter(is_well).count() < self.needed();
         let runs = |node: &Node| node.powered && node.health[0] == Health::Up;

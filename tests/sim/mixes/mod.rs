@@ -172,7 +172,7 @@ fn seeds_that_once_failed_with_a_changing_address() {
 
 #[test]
 fn seeds_that_once_failed_with_a_pool() {
-    [41_000_035, 41_000_071].into_iter().for_each(play_with_a_pool);
+    [41_000_035, 41_000_071, 41_000_171].into_iter().for_each(play_with_a_pool);
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn every_ninth_pair() {
 
 #[test]
 fn seeds_that_once_failed() {
-    for seed in [2, 175, 441, 525, 598, 697, 745, 847, 961, 1068, 1314, 1382, 1771] {
+    for seed in [2, 175, 441, 525, 598, 697, 745, 847, 961, 1068, 1314, 1382, 1771, 42_000_011] {
         let (world, features) = draw(seed);
         play(world, &features);
     }
