@@ -80,10 +80,10 @@ impl EventQueue {
             return true;
         }
 
-        // This node's new runs may have reached the forgotten run's number since. Runs are compared by number and then
-        // by hash, and the peer's number is not greater here. So a greater entry means the same number with another
-        // hash: a different run. A run has a hash once it has succeeded.
-        let has_reused_number = known_here.hash.is_some() && known_to_peer > known_here;
+        // This node's new runs may have reached or passed the forgotten runs' numbers since. Two runs with one number then
+        // have different hashes.
+        let own_runs = self.log.iter().filter(|alert| alert.sender == *me).map(|alert| alert.run);
+        let has_reused_number = own_runs.chain([known_here]).any(|run| run.conflicts_with(known_to_peer));
         has_reused_number || peer.iter().any(|alert| alert.sender == *me && self.log.has_forgotten(alert))
     }
 

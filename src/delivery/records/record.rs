@@ -181,6 +181,13 @@ impl Record {
     }
 }
 
+impl RunEntry {
+    /// Whether these are two successful runs with the same number.
+    pub fn conflicts_with(self, other: Self) -> bool {
+        self.number == other.number && self.hash.zip(other.hash).is_some_and(|(own, other)| own != other)
+    }
+}
+
 impl Said {
     /// The line to show the operator: why the handler fails, or else what it last changed.
     pub fn words(&self) -> &str {

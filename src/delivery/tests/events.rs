@@ -271,6 +271,26 @@ fn a_new_runner_closes_an_alarm_that_it_never_saw() {
     assert_eq!((env(&run, "PICORED_EVENT"), env(&run, "PICORED_WHY")), ("app-up", "its checks fail"));
 }
 
+/// The peers take them for runs that they know, and could drop them unread.
+#[test]
+fn alarms_under_run_numbers_that_were_used_before_a_loss_of_state_are_sent_again() {
+    let config = event(Place::One);
+    let mut scene = Scene::new(config.clone());
+    tell(&mut scene, &["n1"]);
+    assert_eq!(told(&mut scene, 0), ["n1"]);
+    let known_to_peer = scene.delivery.shared_records();
+
+    scene.members.retain(|member| *member.name != *"n1");
+    scene.delivery = Delivery::new(OWN.into(), &[config], 1, scene.now);
+    tell(&mut scene, &["n2", "n3"]);
+    assert_eq!(told(&mut scene, 0), ["n2", "n3"]);
+
+    scene.delivery.handle_records(scene.now, "par1", Some(&known_to_peer));
+    scene.look();
+    let again = told(&mut scene, 0);
+    assert!(again.contains(&"n2".into()), "{again:?}");
+}
+
 /// Otherwise two runners that see different things would answer each other for ever.
 #[test]
 fn a_runner_with_older_information_does_not_contradict_the_record() {
