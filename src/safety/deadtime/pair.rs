@@ -16,7 +16,7 @@ impl Deadtime<'_> {
     pub fn is_partner(&self, node: &str) -> bool {
         // `pair_deadtime` is the setting that turns the rule on for a pair.
         let has_witness = self.config.pair_deadtime && !self.config.witness.is_empty();
-        has_witness && self.votes.voters == 2 && self.voters.has_vote(node)
+        has_witness && self.votes.is_pair() && self.voters.has_vote(node)
     }
 
     /// How much longer than `deadtime` this node waits before it removes `node`.

@@ -313,15 +313,7 @@ fn this_node_votes_even_if_the_saved_voters_omit_it() {
 
 fn votes(alive: usize, missing: &[&str]) -> Votes {
     let missing: Vec<Rc<str>> = missing.iter().map(|&name| name.into()).collect();
-    Votes {
-        alive,
-        suspects: 0,
-        voters: alive + missing.len(),
-        missing,
-        doubles: Vec::new(),
-        never_seen: None,
-        lowest_name_missing: false,
-    }
+    Votes { alive, voters: alive + missing.len(), missing, ..Votes::default() }
 }
 
 #[test]

@@ -29,6 +29,7 @@ impl Voters {
             alive: voters.len().saturating_sub(missing.len()),
             suspects,
             voters: voters.len(),
+            lacks_own_vote: !has(&voters, view.me),
             // In a pool, some servers are always off.
             never_seen: without(&awaited, &**self.seen).next().filter(|_| !view.is_pool).cloned(),
             // Only a node that was seen counts. An unreached `join` entry is not a node's name, so its place in the

@@ -14,6 +14,8 @@ pub struct Votes {
     pub suspects: usize,
     /// The number of voters.
     pub voters: usize,
+    /// This node is not among the voters, because it may have joined the smaller side of a split pool.
+    pub lacks_own_vote: bool,
     /// The voters that are not alive, including `join` entries that were never reached. Sorted.
     pub missing: Vec<Rc<str>>,
     /// The entries of `missing` that are only the address of a server which `missing` also has by name. Such a server
@@ -47,6 +49,11 @@ impl Votes {
 
     pub fn is_half(&self) -> bool {
         self.alive * 2 == self.voters
+    }
+
+    /// Whether this node and one other are the only voters.
+    pub fn is_pair(&self) -> bool {
+        self.voters == 2 && !self.lacks_own_vote
     }
 
     /// How many more voters must be suspected or fail to end the unsuspected majority. `None` if there is none.
