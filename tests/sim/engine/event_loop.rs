@@ -271,7 +271,7 @@ impl World {
         let now = self.now;
         let Some(mut agent) = self.nodes[index].agent.take() else { return };
         let mut buffer = std::mem::take(&mut self.buffer);
-        let mut actions = 0;
+        let (mut actions, notes_before) = (0, self.nodes[index].notes.len());
         while let Some(addr) = agent.poll_listener(now) {
             agent.handle_listener(now, addr, self.nodes[index].listens(addr));
         }
@@ -309,6 +309,9 @@ impl World {
         let node = &mut self.nodes[index];
         if node.exited.is_none() {
             node.agent = Some(agent);
+            if node.notes[notes_before..].iter().any(|note| note.event == "node-joined") {
+                invariants::inspect_after_join(self, index);
+            }
             for (index, told) in std::mem::take(&mut self.to_judge) {
                 rules::judge(self, index, &told);
             }

@@ -20,6 +20,7 @@ use crate::engine::outside::Outside;
 use crate::engine::settings::{Joins, Settings, first_address, picored_timing, place};
 use crate::engine::told::Told;
 use crate::engine::trace::Trace;
+use crate::judges::invariants::INSPECT_EVERY;
 use crate::judges::visitors::Visitors;
 use crate::{millis, mins, secs};
 
@@ -110,7 +111,7 @@ impl World {
             sequence: 0,
             steps: 0,
             buffer: Vec::new(),
-            inspect_every: secs(10),
+            inspect_every: INSPECT_EVERY,
             inspect_at: Instant::ZERO,
             inspected: 0,
             witness_off: BTreeSet::new(),

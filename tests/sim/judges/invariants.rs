@@ -29,6 +29,8 @@ const STATE_MAX: usize = 64 << 10;
 
 /// One in this many inspections also checks the control socket's replies.
 const ANSWERS_EVERY: u64 = 16;
+/// The usual time between inspections. Large and long simulations take a longer one.
+pub const INSPECT_EVERY: std::time::Duration = secs(10);
 
 /// Type bytes of the packet wrappers; see src/wire/README.md.
 const TYPE_COMPRESS: u8 = 9;
@@ -149,6 +151,23 @@ pub fn check_run(world: &World, index: usize, told: &Told) {
     assert!(sorted.len() == told.addrs.len(), "{}", world.blame(&format!("doubled addresses: {told:?}")));
 }
 
+/// A member that joins may get its vote from a majority that is over before the next inspection.
+pub fn inspect_after_join(world: &mut World, index: usize) {
+    if world.inspect_every <= INSPECT_EVERY {
+        let view = world.view(index);
+        sample_voters(world, index, &view);
+    }
+}
+
+fn sample_voters(world: &mut World, index: usize, view: &[Seen]) {
+    let (now, gone) = (world.now, world.have_left());
+    let node = &mut world.nodes[index];
+    if node.agent.as_ref().is_some_and(|agent| agent.waits()) {
+        node.shadow.doubts(now);
+    }
+    node.sample_electorate(now, view, gone);
+}
+
 /// Checks each member table: it is bounded, has no duplicates and lists the node itself. Tags fit their limit, and
 /// incarnations never decrease.
 pub fn inspect(world: &mut World) {
@@ -177,12 +196,7 @@ pub fn inspect(world: &mut World) {
         assert!(known, "{}", world.blame(&format!("{name} lists nodes that never were: {view:?}")));
         let itself = view.iter().find(|seen| seen.name == name);
         let Some(itself) = itself else { panic!("{}", world.blame(&format!("{name} does not list itself"))) };
-        let now = world.now;
-        if world.nodes[index].agent.as_ref().is_some_and(|agent| agent.waits()) {
-            world.nodes[index].shadow.doubts(now);
-        }
-        let gone = world.have_left();
-        world.nodes[index].sample_electorate(now, &view, gone);
+        sample_voters(world, index, &view);
         for seen in &view {
             let fits = seen.tags_len <= META_MAX;
             assert!(
