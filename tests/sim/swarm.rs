@@ -340,6 +340,12 @@ fn dead_relays_do_not_slow_the_probes_of_the_survivors() {
     story(8_253_627, with_a_reserve(8_253_627));
 }
 
+/// The runner dies a moment after a run, and the others wait for its end.
+#[test]
+fn a_run_whose_end_nobody_has_heard_of_is_waited_for() {
+    story(43_000_135, Recipe::draw(43_000_135));
+}
+
 /// For three minutes, a server with many sites sends gossip and receives none.
 #[test]
 fn a_server_whose_long_tags_do_not_arrive_is_probed() {
@@ -520,4 +526,10 @@ fn half_of_a_pair_remembers_that_the_other_half_has_just_answered() {
 #[test]
 fn an_alarm_under_a_reused_run_number_is_ended() {
     story(15_930_777, Recipe { is_half_set_up: true, is_readme: true, ..Recipe::draw(15_930_777) });
+}
+
+/// A member returns while the voters have a majority, which is over a few seconds later.
+#[test]
+fn a_brief_majority_gives_a_vote_back() {
+    story(43_000_243, with_backups(43_000_243));
 }

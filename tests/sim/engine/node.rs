@@ -281,7 +281,7 @@ pub struct Node {
     pub has_said_never: bool,
     /// How many runs in a row have failed here, and when the last one ended.
     pub failed_runs: Option<(u32, Instant)>,
-    /// When its process last died or froze during a run.
+    /// When its process last died or froze during a run, or before it had told of the end.
     pub run_interrupted_at: Option<Instant>,
     /// Every address that it ever had.
     pub addresses: Vec<IpAddr>,

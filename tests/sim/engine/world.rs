@@ -16,7 +16,7 @@ use crate::engine::disk::Memory;
 use crate::engine::event_loop::Entry;
 use crate::engine::net::{INTERNET, Net};
 use crate::engine::node::{Behaviour, Health, Node};
-use crate::engine::outside::Outside;
+use crate::engine::outside::{Outside, Write};
 use crate::engine::settings::{Joins, Settings, first_address, picored_timing, place};
 use crate::engine::told::Told;
 use crate::engine::trace::Trace;
@@ -249,7 +249,12 @@ impl World {
 
     fn interrupt(&mut self, index: usize) {
         self.disturb();
-        if self.nodes[index].runs.values().any(|run| run.told.handler.starts_with("dns")) {
+        let node = &self.nodes[index];
+        // Gossip takes a moment to tell of a run's end.
+        let is_untold = |write: &Write| write.by == node.name && self.now.since(write.at) < secs(1);
+        if node.runs.values().any(|run| run.told.handler.starts_with("dns"))
+            || self.outside.writes.last().is_some_and(is_untold)
+        {
             self.nodes[index].run_interrupted_at = Some(self.now);
         }
     }
