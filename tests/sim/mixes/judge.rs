@@ -38,6 +38,8 @@ pub struct Judge {
     /// When each server was last well, and last not.
     well_at: Vec<Instant>,
     faulty_at: Vec<Option<Instant>>,
+    /// Whether each server has ever been in DNS.
+    was_published: Vec<bool>,
     /// When the servers last had no quorum.
     split_at: Option<Instant>,
     /// Since when exactly half of more than two servers are heard.
@@ -60,6 +62,7 @@ impl Judge {
         Self {
             well_at,
             faulty_at,
+            was_published: vec![false; servers],
             split_at: None,
             half_since: None,
             has_missed_release: false,
@@ -141,6 +144,7 @@ impl Judge {
 
         // A new address is published only once the site has answered there.
         let has_moved = out.line.is_some() && out.addresses.first() != Some(&out.public_ip());
+        let is_new = has_moved || (plot.newcomer == Some(out.index) && !self.was_published[out.index]);
 
         let excuses = [
             ("no quorum", !can_act(world, plot)),
@@ -148,7 +152,7 @@ impl Judge {
             ("not heard", !is_heard(plot, out)),
             ("turn", self.in_turn == Some(out.index)),
             ("old copy", is_old && seems_no_better),
-            ("errors at a new address", has_moved && quality(world, out) == Quality::Errors),
+            ("errors at a new address", is_new && quality(world, out) == Quality::Errors),
             ("slow after a hang", out.may_seem_to_hang(world.now)),
             ("recently impaired", seems_no_better),
             ("other not proven worse", kept.is_some_and(|kept| self.at_best(world, plot, kept) <= at_worst)),
@@ -163,6 +167,7 @@ impl Judge {
 
     fn note_qualities(&mut self, world: &World, plot: &Plot) {
         for node in &world.nodes {
+            self.was_published[node.index] |= is_in(world, node);
             if quality(world, node) == Quality::Well {
                 self.well_at[node.index] = world.now;
             }
@@ -332,7 +337,8 @@ pub fn assert_rest(world: &mut World, plot: &Plot, since: Instant) {
 
 fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
     let in_dns = world.records("web");
-    let is_short = in_dns.len() < places(world);
+    let members = world.nodes.iter().filter(|node| has_joined(plot, node)).count();
+    let is_short = in_dns.len() < places(world).min(members);
     // An old runner lacks the last step of the ranking, and `why` says that it is not applied.
     let may_differ = world.settings.old_nodes > 0
         && world.nodes.iter().all(|node| quality(world, node) == Quality::Nothing);

@@ -172,7 +172,9 @@ fn seeds_that_once_failed_with_a_changing_address() {
 
 #[test]
 fn seeds_that_once_failed_with_a_pool() {
-    [41_000_035, 41_000_071, 41_000_171].into_iter().for_each(play_with_a_pool);
+    [41_000_035, 41_000_071, 41_000_171, 43_000_094, 43_000_098, 43_000_171, 43_000_173, 43_000_263]
+        .into_iter()
+        .for_each(play_with_a_pool);
 }
 
 #[test]
