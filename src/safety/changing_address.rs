@@ -45,6 +45,8 @@ names! {
     pub enum PeerView {
         /// No other server runs, so nobody could test a new address before it is published.
         Alone = "alone",
+        /// No other server runs, and none has tested the current address.
+        Untested = "untested",
         /// Another server runs.
         Watched = "watched",
         /// Another server runs, and has found that the current address no longer leads here.
@@ -94,8 +96,12 @@ impl AddressMemory {
         self_test: &dyn Fn(IpAddr) -> SelfTest,
     ) -> Result<bool, String> {
         let Self { host, addr, former, .. } = self;
+        let not_the_site =
+            || format!("{host} has the address {found}, but something else than the site answers there");
         if found == *addr {
-            return Ok(false);
+            // The server may have moved here while it still had peers, and so without a test of its own.
+            let is_strangers = peers == PeerView::Untested && self_test(found) == SelfTest::Stranger;
+            return if is_strangers { Err(not_the_site()) } else { Ok(false) };
         }
         if is_private(found) && !is_private(*addr) {
             return Err(format!(
@@ -104,7 +110,7 @@ impl AddressMemory {
         }
 
         let earlier = former.iter().find(|former| former.addr == found);
-        if peers != PeerView::Alone {
+        if matches!(peers, PeerView::Watched | PeerView::Lost) {
             // A provider may assign a former address again. But soon after a move, the answer has come from a cache.
             let cached_secs = if peers == PeerView::Lost { CACHED_SECS_IF_LOST } else { CACHED_SECS };
             return Ok(earlier
@@ -113,9 +119,7 @@ impl AddressMemory {
 
         match self_test(found) {
             SelfTest::Site => Ok(true),
-            SelfTest::Stranger => {
-                Err(format!("{host} has the address {found}, but something else than the site answers there"))
-            }
+            SelfTest::Stranger => Err(not_the_site()),
             SelfTest::Silence if self_test(*addr) == SelfTest::Site => Ok(false),
             SelfTest::Silence if earlier.is_none() => Ok(true),
             SelfTest::Silence => Err(format!(
@@ -140,7 +144,7 @@ impl AddressMemory {
 
 #[cfg(test)]
 mod tests {
-    use super::PeerView::{Alone, Lost, Watched};
+    use super::PeerView::{Alone, Lost, Untested, Watched};
     use super::SelfTest::{Silence, Site, Stranger};
     use super::*;
 
@@ -182,6 +186,13 @@ mod tests {
         assert_eq!(decide(NEW, Alone, 0, [Silence, Stranger]), Ok(true));
         assert_eq!(decide(NEW, Alone, 0, [Silence, Site]), Ok(false));
         assert!(decide(NEW, Alone, 0, [Stranger, Silence]).is_err());
+    }
+
+    #[test]
+    fn alone_it_tests_a_current_address_that_no_peer_has_tested() {
+        assert!(decide(CURRENT, Untested, 0, [Site, Stranger]).is_err());
+        assert_eq!(decide(CURRENT, Untested, 0, [Stranger, Silence]), Ok(false));
+        assert_eq!(decide(CURRENT, Alone, 0, [Stranger; 2]), Ok(false));
     }
 
     #[test]

@@ -56,8 +56,10 @@ impl Agent {
 
         let has_no_observed_app = observed.peek().is_none();
         let is_pinged = moved_to.is_none() || self.membership.was_pinged();
-        // The address may be from an outdated answer. Only a server that serves is worth that risk.
-        let is_worth_it = moved_to.is_none() || self.apps.iter().any(OwnApp::can_serve);
+        // The address may be from an outdated answer. Only a server that serves, and has found no stranger there, is worth
+        // that risk.
+        let is_worth_it = moved_to.is_none()
+            || (self.address_search.has_tested_itself && self.apps.iter().any(OwnApp::can_serve));
         self.identity.admission = if is_pinged && (has_no_observed_app || observed.any(is_reached)) {
             Admission::Granted
         } else if is_worth_it

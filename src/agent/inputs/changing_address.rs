@@ -23,7 +23,10 @@ const PAUSE_IF_UNKNOWN: Duration = Duration::from_secs(15);
 pub struct AddressSearch {
     /// When the last look-up ended.
     ended_at: Option<Instant>,
-    is_running: bool,
+    /// What the running look-up was told about the peers.
+    running: Option<PeerView>,
+    /// A look-up without peers has found no stranger at the current address.
+    pub has_tested_itself: bool,
     /// Why the last look-up has failed, or why its address was refused.
     pub problem: Option<Box<str>>,
 }
@@ -32,7 +35,7 @@ impl Agent {
     /// When the next look-up is due. There is none while the peers reach this server at its address, because even a
     /// different answer from DNS would then be no reason to move.
     pub(crate) fn next_address_search(&self) -> Option<Instant> {
-        let addr = self.identity.changing_address.filter(|_| !self.address_search.is_running)?;
+        let addr = self.identity.changing_address.filter(|_| self.address_search.running.is_none())?;
         // The first look-up comes at once, because the address may have changed while picored was not running.
         let Some(ended_at) = self.address_search.ended_at else { return Some(self.lateness.last_input) };
 
@@ -53,19 +56,21 @@ impl Agent {
         let Some(current) = self.identity.changing_address else { return };
         match self.next_address_search() {
             Some(at) if at <= now => {
-                self.address_search.is_running = true;
                 let question = AddressQuestion { current, peers: self.peer_view() };
+                self.address_search.running = Some(question.peers);
                 self.actions
                     .push_back(Action::Upkeep { job: UpkeepJob::Locate, input: question.to_string() });
             }
-            None if !self.address_search.is_running => self.address_search.problem = None,
+            None if self.address_search.running.is_none() => self.address_search.problem = None,
             _ => {}
         }
     }
 
     /// Takes the child's output, which is the new address or empty.
     pub(crate) fn handle_address_search(&mut self, now: Instant, result: Result<&str, &str>) {
-        self.address_search.is_running = false;
+        let was_untested = self.address_search.running.take() == Some(PeerView::Untested);
+        self.address_search.has_tested_itself |=
+            was_untested && result.is_ok_and(|output| output.trim_end().is_empty());
         self.address_search.ended_at = Some(now);
 
         let problem = result.err().map(Box::from);
@@ -85,6 +90,7 @@ impl Agent {
 
     fn peer_view(&self) -> PeerView {
         match (self.has_heard_peer(), self.membership.lost_address()) {
+            (false, _) if self.identity.admission == Admission::Awaited => PeerView::Untested,
             (false, _) => PeerView::Alone,
             (true, None) => PeerView::Watched,
             (true, Some(_)) => PeerView::Lost,

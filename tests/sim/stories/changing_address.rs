@@ -183,6 +183,28 @@ fn outdated_answers_bring_no_stranger_into_dns() {
 }
 
 #[test]
+fn an_outdated_answer_that_no_peer_has_tested_is_not_published_when_the_last_peer_dies() {
+    for_seeds(4, |seed| {
+        let [home, other] = roles(seed);
+        let mut world = unstarted(seed, 2, home);
+        world.node_mut(home).line.as_mut().expect("it has one").has_stranger = true;
+        let mut world = at_rest(world);
+
+        world.change_line(home, Duration::ZERO, secs(20));
+        world.run_for(secs(10));
+        let skipped = world.change_line(home, Duration::ZERO, mins(5));
+        world.expect_within(mins(2), "it takes the answer", |world| {
+            world.node(home).announced_ip() == skipped
+        });
+        world.crash(other, Down::Machine);
+
+        world.always("no stranger is published", move |world| !is_published(world, skipped));
+        let new = world.node(home).public_ip();
+        world.expect_within(mins(7), "the new address", |world| is_published(world, new));
+    });
+}
+
+#[test]
 fn an_address_that_changes_while_the_server_is_off_is_found_after_its_start() {
     for_seeds(8, |seed| {
         let [home, _] = roles(seed);
