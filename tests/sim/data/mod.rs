@@ -85,6 +85,8 @@ impl World {
     fn reinstall(&mut self, name: &str) {
         let node = self.node_mut(name);
         (node.data, node.marks, node.settings) = Default::default();
+        // The new database has another birth than any that a snapshot has.
+        node.data.birth = 100 * node.life;
         self.start_with(name, Memory::Lost);
     }
 

@@ -55,8 +55,12 @@ impl World {
 
     /// The answer to a command, once it came.
     pub fn reply_to(&mut self, said: Said) -> Option<Value> {
-        let is_there = self.nodes[said.index].life == said.life && self.nodes[said.index].is_running();
-        is_there.then(|| self.answer(said.index, said.client)).flatten()
+        if self.has_ended(said) { None } else { self.answer(said.index, said.client) }
+    }
+
+    /// Whether the process that got the command has ended.
+    pub fn has_ended(&self, said: Said) -> bool {
+        self.nodes[said.index].life != said.life || !self.nodes[said.index].is_running()
     }
 }
 

@@ -22,12 +22,18 @@ fn ask<const N: usize>(world: &mut World, names: [&str; N]) -> [Value; N] {
 fn ask_all(world: &mut World, names: &[String]) -> Vec<Value> {
     let request = json!({"cmd": "take-turn", "for_secs": 3_600});
     world.ever_withdrawn.extend(names.iter().map(|name| (name.clone(), "web".into())));
-    let said: Vec<_> = names.iter().map(|name| world.command(world.index(name), &request)).collect();
+    // A node that is restarting refuses the connection, or closes it.
+    let say =
+        |name: &String| world.node(name).is_running().then(|| world.command(world.index(name), &request));
+    let said: Vec<_> = names.iter().map(say).collect();
     world.run_for(millis(300));
-    let reply = |said| {
+    let reply = |said: Option<_>| {
         let mut reply = None;
         world.expect_within(secs(5), "a reply", |world| {
-            reply = world.reply_to(said);
+            reply = match said.filter(|said| !world.has_ended(*said)) {
+                Some(said) => world.reply_to(said),
+                None => Some(Value::Null),
+            };
             reply.is_some()
         });
         reply.expect("it has come")
