@@ -6,6 +6,7 @@ use std::time::Duration;
 use picored::time::Instant;
 
 use super::plot::{Plot, places};
+use crate::engine::event_loop::TRY_TIMEOUT;
 use crate::engine::load::PROOF_TIME;
 use crate::engine::net::INTERNET;
 use crate::engine::node::{Health, Node};
@@ -143,8 +144,7 @@ impl Judge {
         let seems_no_better = at_worst >= kept.map_or(Quality::Impaired, |kept| quality(world, kept));
 
         // A new address is published only once the site has answered there.
-        let has_moved = out.line.is_some() && out.addresses.first() != Some(&out.public_ip());
-        let is_new = has_moved || (plot.newcomer == Some(out.index) && !self.was_published[out.index]);
+        let is_new = has_moved(out) || (plot.newcomer == Some(out.index) && !self.was_published[out.index]);
 
         let excuses = [
             ("no quorum", !can_act(world, plot)),
@@ -153,6 +153,7 @@ impl Judge {
             ("turn", self.in_turn == Some(out.index)),
             ("old copy", is_old && seems_no_better),
             ("errors at a new address", is_new && quality(world, out) == Quality::Errors),
+            ("too slow for a new address", is_too_slow_at_new_address(out)),
             ("slow after a hang", out.may_seem_to_hang(world.now)),
             ("recently impaired", seems_no_better),
             ("other not proven worse", kept.is_some_and(|kept| self.at_best(world, plot, kept) <= at_worst)),
@@ -248,6 +249,15 @@ fn stays_beside_errors(world: &World, plot: &Plot, node: &Node) -> bool {
 pub fn is_in_maintenance(plot: &Plot, node: &Node) -> bool {
     let last = |event| node.last_noted(event, &node.name);
     plot.awaits_maint_off(node.index) && last("maint") > last("maint-over")
+}
+
+fn has_moved(node: &Node) -> bool {
+    node.line.is_some() && node.addresses.first() != Some(&node.public_ip())
+}
+
+/// The probe that would prove the address times out.
+fn is_too_slow_at_new_address(node: &Node) -> bool {
+    has_moved(node) && node.slowness >= TRY_TIMEOUT
 }
 
 fn is_in(world: &World, node: &Node) -> bool {
@@ -356,6 +366,7 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
             let verdict = match row["verdict"].as_str().expect("a word") {
                 "mismatch" if server.lacks_text => "well",
                 "well" if server.lacks_text => "well without the text",
+                "unreachable" if is_too_slow_at_new_address(server) => "slow",
                 verdict => verdict,
             };
             if !possible_verdicts(world, plot, server).contains(&verdict) {

@@ -165,7 +165,7 @@ fn seeds_that_once_failed_with_a_wrong_check_or_a_lost_address() {
 
 #[test]
 fn seeds_that_once_failed_with_a_changing_address() {
-    [3, 47, 53, 5_879_641, 5_879_685, 41_000_087, 41_000_143]
+    [3, 47, 53, 5_879_641, 5_879_685, 41_000_087, 41_000_143, 43_000_362, 43_000_452, 43_000_461]
         .into_iter()
         .for_each(play_with_a_changing_address);
 }
