@@ -296,7 +296,17 @@ fn swarm_with_old_nodes() {
 
 #[test]
 fn swarm_with_a_half_set_up() {
-    search(12, |seed| story(seed, Recipe { is_half_set_up: true, is_readme: true, ..Recipe::draw(seed) }));
+    search(12, |seed| story(seed, half_set_up(seed)));
+}
+
+fn half_set_up(seed: u64) -> Recipe {
+    Recipe { is_half_set_up: true, is_readme: true, ..Recipe::draw(seed) }
+}
+
+/// A peer hears of a failed run, and cannot fetch its record.
+#[test]
+fn a_lost_run_puts_the_address_of_a_dead_server_in_doubt() {
+    story(43_000_419, half_set_up(43_000_419));
 }
 
 #[test]

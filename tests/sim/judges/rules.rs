@@ -608,7 +608,10 @@ impl Case<'_> {
             let may_be_lost = |start: &Start| {
                 let is_own = start.by == name && start.at >= world.nodes[self.index].started;
                 // A peer that missed the end of this node's run has doubts too, and the Merge rule brings them here.
-                let missed = |peer: &Node| peer.last_noted("node-failed", &name) > Some(start.at);
+                let missed = |peer: &Node| {
+                    peer.last_noted("node-failed", &name).max(peer.last_noted("sync-failed", ""))
+                        > Some(start.at)
+                };
                 (!is_own || (self.place() == Place::One && world.nodes.iter().any(missed)))
                     && (world.disturbed_at + CALM > start.at || !world.net.is_whole())
             };
