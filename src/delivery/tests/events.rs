@@ -273,7 +273,7 @@ fn a_new_runner_closes_an_alarm_that_it_never_saw() {
 
 /// The peers take them for runs that they know, and could drop them unread.
 #[test]
-fn alarms_under_run_numbers_that_were_used_before_a_loss_of_state_are_sent_again() {
+fn alarms_under_run_numbers_that_were_used_before_a_loss_of_state_get_a_new_number() {
     let config = event(Place::One);
     let mut scene = Scene::new(config.clone());
     tell(&mut scene, &["n1"]);
@@ -287,8 +287,7 @@ fn alarms_under_run_numbers_that_were_used_before_a_loss_of_state_are_sent_again
 
     scene.delivery.handle_records(scene.now, "par1", Some(&known_to_peer));
     scene.look();
-    let again = told(&mut scene, 0);
-    assert!(again.contains(&"n2".into()), "{again:?}");
+    assert_eq!(scene.tag_shown(), "i:3:?");
 }
 
 /// Otherwise two runners that see different things would answer each other for ever.

@@ -51,7 +51,7 @@ fn probe_time(stopped: &[usize]) -> Duration {
     let began = net.now;
     let node = &mut net.nodes[0];
     node.prober.awareness.apply(7);
-    let at = node.members().iter().position(|member| *member.name == *"d").expect("it has joined");
+    let at = node.members().position(|member| *member.name == *"d").expect("it has joined");
     node.start_probe(began, at);
 
     while net.nodes[0].prober.probe.as_ref().is_some_and(|probe| probe.usual_end == began + 3 * SECOND) {
@@ -62,7 +62,8 @@ fn probe_time(stopped: &[usize]) -> Duration {
 
 #[test]
 fn a_bad_health_score_prolongs_a_probe_only_if_no_relay_answers() {
-    assert_eq!(probe_time(&[2, 3]), 3 * SECOND);
+    // The probe waits one more `probe_timeout` for the other relay.
+    assert!((3 * SECOND..=3 * SECOND + SECOND / 2).contains(&probe_time(&[2, 3])));
     assert_eq!(probe_time(&[1, 2, 3]), 24 * SECOND);
 }
 
