@@ -31,10 +31,10 @@ impl Membership {
             return self.repeat_refutation(claim);
         }
 
-        // Suppose that only the state file says that the member runs (`!heard`), and a peer already lists it as failed.
-        // Such peers send no confirmations, so memberlist would wait for the longest timeout. We count the peer's list
-        // as the confirmation, and use the shortest.
-        let is_confirmed = member.failed_elsewhere && !member.heard;
+        // Suppose that a peer already lists the member as failed. Such peers send no confirmations, so memberlist would
+        // wait for the longest timeout. We count the peer's list as the confirmation, and use the shortest. That needs a
+        // doubt of our own: the member is a suspect already, or only the state file says that it runs (`!heard`).
+        let is_confirmed = member.failed_elsewhere && (member.suspicion.is_some() || !member.heard);
         if let Some(suspicion) = &mut member.suspicion {
             if is_confirmed {
                 suspicion.shorten();
