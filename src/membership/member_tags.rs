@@ -45,6 +45,11 @@ impl Member {
         self.meta = meta.into();
     }
 
+    /// Whether it has taken a new address from DNS, and no peer has confirmed that yet.
+    pub fn has_unproven_address(&self) -> bool {
+        self.tags().has(Name::Host) && self.tags().has(Name::Newcomer)
+    }
+
     /// Whether `meta` is from another process than the present metadata. Each process has a random value in its tag
     /// `t.start`.
     pub(super) fn has_restarted(&self, meta: &[u8]) -> bool {

@@ -15,7 +15,7 @@ use crate::time::Instant;
 
 /// The pause between look-ups while the peers do not reach this server at its address.
 const PAUSE_IF_UNREACHED: Duration = Duration::from_secs(5);
-/// The pause while no peer could tell.
+/// The pause while no peer could tell, or has told yet.
 const PAUSE_IF_UNKNOWN: Duration = Duration::from_secs(15);
 
 /// The state of the child that looks the host name up.
@@ -39,10 +39,13 @@ impl Agent {
         // The first look-up comes at once, because the address may have changed while picored was not running.
         let Some(ended_at) = self.address_search.ended_at else { return Some(self.lateness.last_input) };
 
-        let is_unreached =
-            self.membership.lost_address().is_some() || self.identity.admission != Admission::Granted;
+        let is_unproven = self.identity.admission != Admission::Granted;
         // The peers do not notice a change if gossip uses another address, as in a VPN.
-        let is_unknown = !self.has_heard_peer() || self.identity.advertise.ip() != addr;
+        let is_gossips_address = self.identity.advertise.ip() == addr;
+        // An address that a ping has reached is probably right, and gets the time to be proved.
+        let is_probable = is_gossips_address && self.membership.was_pinged();
+        let is_unreached = self.membership.lost_address().is_some() || (is_unproven && !is_probable);
+        let is_unknown = is_unproven || !self.has_heard_peer() || !is_gossips_address;
         let pause = match (is_unreached, is_unknown) {
             (true, _) => PAUSE_IF_UNREACHED,
             (false, true) => PAUSE_IF_UNKNOWN,

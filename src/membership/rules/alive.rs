@@ -43,9 +43,10 @@ impl Membership {
         let has_other_address = !self.is_address_of(member, addr);
         if has_other_address && !self.may_take_over(now, member) {
             // The name is still in use at the old address. If the message came from that old address, the member itself
-            // says that it has moved. Otherwise two servers have the same name.
-            let has_moved = from == Some(member.addr) && member.state.is_running() && !is_about_me;
-            if has_moved {
+            // says that it has moved. A member that is still looking for its address may move again, too. Otherwise two
+            // servers have the same name.
+            let moves_again = member.has_unproven_address() && alive.incarnation > member.incarnation;
+            if (from == Some(member.addr) || moves_again) && member.state.is_running() && !is_about_me {
                 self.confirm_move(now, alive, addr.socket());
             } else {
                 self.handle_name_conflict(now, alive, addr.socket());
