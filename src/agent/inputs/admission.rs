@@ -15,7 +15,7 @@ use std::rc::Rc;
 use crate::agent::{Agent, OwnApp};
 use crate::membership::{Member, Membership};
 use crate::safety::outside;
-use crate::safety::ranking::Verdict;
+use crate::safety::ranking::{Instance, Verdict};
 use crate::tags::Name;
 
 /// How far this server's admission has come.
@@ -23,7 +23,7 @@ use crate::tags::Name;
 pub enum Admission {
     /// The server stays out of DNS until an observer reaches it.
     Awaited,
-    /// The server is not admitted yet, but may be published because all other servers are dead.
+    /// The server is not admitted yet, but may be published because all other servers are gone.
     Needed,
     /// The server is admitted, or has never needed an admission.
     Granted,
@@ -62,10 +62,7 @@ impl Agent {
             || (self.address_search.has_tested_itself && self.apps.iter().any(OwnApp::can_serve));
         self.identity.admission = if is_pinged && (has_no_observed_app || observed.any(is_reached)) {
             Admission::Granted
-        } else if is_worth_it
-            && others.peek().is_some()
-            && others.all(|other| other.verdict() == Verdict::Dead)
-        {
+        } else if is_worth_it && others.peek().is_some() && others.all(is_gone) {
             Admission::Needed
         } else {
             Admission::Awaited
@@ -73,9 +70,18 @@ impl Agent {
     }
 }
 
+/// Whether the server can neither serve visitors nor test an address.
+fn is_gone(server: &Instance) -> bool {
+    match server.verdict() {
+        Verdict::Dead => true,
+        Verdict::Maintenance | Verdict::Left => !server.member.is_running(),
+        _ => false,
+    }
+}
+
 /// The address at which `member` waits for its admission, if it has moved.
 pub fn unproven_address(member: &Member) -> Option<IpAddr> {
-    member.tags().get(Name::Host).filter(|_| member.tags().has(Name::Newcomer))?.parse().ok()
+    member.tags().get(Name::Host).filter(|_| member.has_unproven_address())?.parse().ok()
 }
 
 /// The servers that wait for their admission.

@@ -14,6 +14,7 @@ use crate::agent::inputs::observer_probes::{address_probe, server_probes};
 use crate::agent::inputs::probes::ProbeBuilder;
 use crate::safety::Reason;
 use crate::safety::outside::{self, Observation, Reports, Verdict};
+use crate::safety::ranking::Instance;
 use crate::safety::verify::{ProbeKey, Purpose, WantedProbe};
 use crate::time::Instant;
 
@@ -74,8 +75,10 @@ impl Agent {
 
     /// Chooses the servers that this node observes. Returns their probes.
     pub(crate) fn observe(&mut self, now: Instant) -> Vec<WantedProbe> {
-        // A node that may not act may be cut off, so it observes nobody. A brief pause for a suspicion does not count.
+        // A node that may not act may be cut off, so its failed probes must remove nobody. A brief pause for a suspicion
+        // does not count. It still observes a server that has moved, which is out anyway and may have no other observer.
         let is_connected = matches!(self.rules.may_act, Ok(()) | Err(Reason::Suspecting { .. }));
+        let unproven = |server: &Instance| self.membership.member(&server.node).and_then(unproven_address);
         let (me, mut wanted) = (&*self.identity.node, Vec::new());
         for (own, app) in self.apps.iter_mut().zip(&self.decisions) {
             // Take the old observations out. Only those of the servers that are still assigned to this node are put back.
@@ -84,7 +87,9 @@ impl Agent {
                 before = known.servers.take().unwrap_or_default();
                 before.append(&mut known.addresses);
             }
-            if own.policy.outside.is_none() || !is_connected {
+            let may_observe =
+                |server: &Instance| is_connected || (*server.node != *me && unproven(server).is_some());
+            if own.policy.outside.is_none() || !(is_connected || app.instances.iter().any(may_observe)) {
                 continue;
             }
 
@@ -93,13 +98,15 @@ impl Agent {
             let Some(Observations { reports, .. }) = own.observer.0.as_deref() else { continue };
             let (mut observations, mut addresses) = (Vec::new(), Vec::new());
             let builder = ProbeBuilder { own, app, me };
-            for instance in outside::assigned(me, &observers, &app.instances) {
+            for instance in
+                outside::assigned(me, &observers, &app.instances).into_iter().filter(|it| may_observe(it))
+            {
                 let observation = continue_or_begin(&mut before, instance.node.clone(), now);
                 wanted.extend(server_probes(builder, reports, instance, &observation).into_iter().flatten());
                 observations.push(observation);
                 // A server with several addresses also gets an observation and a probe for each of them. So does an
                 // address to which a server has moved.
-                let unproven = self.membership.member(&instance.node).and_then(unproven_address);
+                let unproven = unproven(instance);
                 for &addr in
                     instance.addrs.iter().filter(|&&addr| instance.addrs.len() > 1 || unproven == Some(addr))
                 {
