@@ -15,6 +15,7 @@ mod saved;
 use std::rc::Rc;
 
 use super::record::{Record, RunEntry};
+use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::limits::{SENT_ALERTS_MAX, SENT_RECOVERIES_MAX};
 pub use saved::SavedAlert;
@@ -48,12 +49,15 @@ impl AlertLog {
     /// Notes that a run has sent `alert`. `known_runs` are the runs that the sender knew of when it started. Only their
     /// alerts are replaced, because the message of an unknown run may have arrived later.
     pub fn record_success(&mut self, mut alert: SentAlert, known_runs: &Record) {
-        self.alerts.retain(|other| !alert.supersedes(other, known_runs));
-
         if !alert.event.is_alarm() {
             alert.event.outage = None; // The log needs no details of an outage that is over.
         }
-        self.insert(alert);
+
+        let superseded = self.alerts.extract_if(.., |other| alert.supersedes(other, known_runs));
+        let removals = Vec::from_iter(superseded.filter_map(|other| alert.removal_of(other.event)));
+        for alert in removals.into_iter().chain([alert]) {
+            self.insert(alert);
+        }
     }
 
     /// Adds `alert` in the order of the runs. A full log drops its oldest recovery, or else its oldest entry.
@@ -123,6 +127,18 @@ impl SentAlert {
         !earlier.is_confirmed()
             && earlier.event.has_subject_of(&self.event)
             && earlier.event.agrees_with(&self.event)
+    }
+
+    /// If this alert is `node-left`, the entry that notes that it has closed the `app-down` in `alarm`. The `node-left` itself
+    /// is replaced when the node returns, and the same alarm in a peer's log would then seem to be the last word.
+    fn removal_of(&self, alarm: Occurrence) -> Option<Self> {
+        let is_closed = self.event.kind == EventKind::NodeLeft && alarm.kind.topic() == EventKind::AppDown;
+        let event = Occurrence { kind: EventKind::AppRemoved, incarnation: 0, outage: None, ..alarm };
+        (is_closed && alarm.kind != EventKind::AppUp).then(|| Self {
+            event,
+            needs_follow_up: false,
+            ..self.clone()
+        })
     }
 
     /// Whether this alert makes `other` obsolete: it replaces the event, and its sender knew of the run that sent it.
