@@ -64,7 +64,13 @@ impl Need {
 
     /// Whether visitors lose requests until another server is published.
     pub fn is_urgent(self) -> bool {
-        self.site == SiteState::Down || (self.site == SiteState::Overloaded && self.is_high())
+        match self.site {
+            SiteState::Down => true,
+            SiteState::Overloaded => self.is_high(),
+            // The site does not count as down while it has an old copy, which may be this very server.
+            SiteState::Unknown => self.is_short,
+            _ => false,
+        }
     }
 
     /// Whether the site certainly needs this server. Unlike for [`Need::is_high`], it is not enough that most servers
