@@ -116,8 +116,11 @@ impl Standing {
         if self.loaded_until.is_some_and(|until| until <= now) {
             self.loaded_until = None;
         }
-        if self.situation.need.has_loaded_places {
+        let need = self.situation.need;
+        if need.has_loaded_places {
             self.loaded_until = Some(now + calm_time);
+        }
+        if need.has_loaded_places || need.strained == Strained::Most {
             // A server that is needed again soon after it has left stays in for longer the next time. While the load
             // lasts, any new need counts as soon.
             self.despite_failures.prolong_relapse_time(now, calm_time);
