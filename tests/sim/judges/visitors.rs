@@ -13,6 +13,7 @@ use picored::time::Instant;
 
 use crate::engine::net::INTERNET;
 use crate::engine::node::{Health, Node, Running};
+use crate::engine::outside::Write;
 use crate::engine::settings::Protocol;
 use crate::engine::world::World;
 use crate::judges::excuses::{self, FaultClock};
@@ -162,8 +163,8 @@ fn note_contacts(world: &mut World) {
     for index in 0..world.nodes.len() {
         let side: Vec<usize> = world.side_of(&world.nodes[index]).map(|node| node.index).collect();
         // A server that has lost its address is heard, but its peers cannot reach it. They count it as failed.
-        let voters = side.iter().filter(|&&other| world.nodes[other].stale_addr.is_none()).count();
-        let may_act = world.may_act(&world.nodes[index], voters);
+        let is_present = |node: &Node| side.contains(&node.index) && node.stale_addr.is_none();
+        let may_act = world.may_act(&world.nodes[index], is_present);
         let (now, visitors) = (world.now, &mut world.visitors);
         visitors.heard_since.retain(|(by, other), _| *by != index || side.contains(other));
         for other in side {
@@ -202,10 +203,15 @@ impl World {
     }
 
     /// A node's own word is not needed if it has a good connection to most servers. That finds a node that waits for
-    /// ever.
-    fn may_act(&self, node: &Node, side: usize) -> bool {
-        let has_majority =
-            2 * side > self.nodes.len() && self.net.link.loss < LOSS_HEAVY && node.no_route.is_empty();
+    /// ever. A pool's new server gets its vote from a majority of the others, so it cannot make one.
+    fn may_act(&self, node: &Node, is_present: impl Fn(&Node) -> bool) -> bool {
+        let are_most =
+            |voters: Vec<&Node>| 2 * voters.iter().filter(|it| is_present(it)).count() > voters.len();
+        let is_new = |node: &Node| node.is_new && self.settings.listed.is_some();
+        let has_majority = are_most(self.nodes.iter().collect())
+            && are_most(self.nodes.iter().filter(|node| !is_new(node)).collect())
+            && self.net.link.loss < LOSS_HEAVY
+            && node.no_route.is_empty();
         node.is_awake() && (has_majority || node.agent.as_ref().is_some_and(|agent| !agent.waits()))
     }
 }
@@ -329,11 +335,14 @@ impl Case<'_> {
         all.iter().filter(|node| !stays(node)).count() * 100 > all.len() * usize::from(percent)
     }
 
-    /// The First run rule waits for such a server too.
+    /// The First run rule waits for such a server too. After a lost run, any server may be published.
     fn has_never_met_a_published_server(&self) -> bool {
         let has_met =
             |owner: &Node| self.world.visitors.heard_at.contains_key(&(self.server.index, owner.index));
-        !self.published().iter().filter_map(|addr| self.world.owner_of(*addr)).all(has_met)
+        let may_be_published = |node: &&Node| {
+            self.may_have_lost_a_run() || self.published().iter().any(|addr| node.publishes(*addr))
+        };
+        !self.world.nodes.iter().filter(may_be_published).all(has_met)
     }
 
     /// The pause after a failed run is 5 s. It doubles up to 5 min, and is up to 20 % longer.
@@ -399,13 +408,20 @@ impl Case<'_> {
 
     /// The writer has lost its state before any peer has heard of the run. Only the next `resync` repairs that.
     fn nobody_knows_the_last_write(&self) -> bool {
-        let World { settings, outside, nodes, visitors, now, .. } = self.world;
-        let app = &settings.apps[self.app];
-        let Some(last) = outside.writes.iter().rfind(|write| write.app == *app) else { return false };
-
-        nodes[self.world.index(&last.by)].lost_state_at > Some(last.at)
-            && nodes.iter().all(|node| !node.disk.knows_write(app, last.lc))
+        let World { settings, nodes, visitors, now, .. } = self.world;
+        let is_known = |last: &Write| nodes.iter().any(|node| node.disk.knows_write(&last.app, last.lc));
+        self.may_have_lost_a_run()
+            && !self.last_write().is_some_and(is_known)
             && visitors.acts_since.get(&self.server.index).is_some_and(|at| now.since(*at) < settings.resync)
+    }
+
+    /// The last writer has lost its state since, so nobody knows whether it has made another run.
+    fn may_have_lost_a_run(&self) -> bool {
+        self.last_write().is_some_and(|last| self.world.node(&last.by).lost_state_at > Some(last.at))
+    }
+
+    fn last_write(&self) -> Option<&Write> {
+        self.world.outside.writes.iter().rfind(|write| write.app == self.world.settings.apps[self.app])
     }
 
     fn is_long_apart_from_the_writer(&self) -> bool {
