@@ -1,6 +1,7 @@
 //! Judges by what the world knows of each server. Its exceptions stand in `src/safety/README.md`.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use picored::time::Instant;
@@ -282,7 +283,8 @@ fn has_joined(plot: &Plot, node: &Node) -> bool {
 
 /// A pool admits a new server only if it shows the same site as another. Nothing tells whether a different one is newer.
 fn is_new_with_another_site(world: &World, plot: &Plot, node: &Node) -> bool {
-    let mut others = world.nodes.iter().filter(|other| other.index != node.index && is_heard(plot, other));
+    let shows_site = |other: &&Node| is_heard(plot, other) && other.health[0] == Health::Up;
+    let mut others = world.nodes.iter().filter(|other| other.index != node.index).filter(shows_site);
     plot.newcomer == Some(node.index)
         && plot.behind.is_some()
         && others.all(|other| other.site_version != node.site_version)
@@ -311,7 +313,7 @@ fn can_act(world: &World, plot: &Plot) -> bool {
 
 /// Under steady conditions, DNS and the mailbox come to rest, and all reports agree with DNS.
 pub fn assert_rest(world: &mut World, plot: &Plot, since: Instant) {
-    let follows_probes = |node: &Node| node.powered && !is_heard(plot, node) && node.is_impaired();
+    let follows_probes = |node: &Node| node.powered && !is_heard(plot, node) && node.was_impaired();
     let is_needed = world.nodes.iter().any(|node| is_heard(plot, node) && node.was_impaired());
     let excuses = [
         ("no quorum", !can_act(world, plot)),
@@ -327,8 +329,9 @@ pub fn assert_rest(world: &mut World, plot: &Plot, since: Instant) {
     let may_fail_by_chance =
         world.nodes.iter().any(|node| node.health[0] == Health::Up && node.failing_share() > 0.5);
     let has_lost_primary = world.settings.backup.is_some() && !is_heard(plot, &world.nodes[0]);
-    // Each switch ends one overload and begins the next, with a mail for each.
-    let is_late_round = (1..=2).contains(&changes) && mails.len() <= 2 * changes;
+    // Each switch ends one overload and begins the next, with a mail for each. The first mail may be about a switch
+    // before `since`.
+    let is_late_round = changes <= 2 && (1..=2 * changes + 1).contains(&mails.len().max(changes));
     let count = changes.max(mails.len());
     let excuses = [
         ("most requests fail", may_fail_by_chance && (1..=2).contains(&count)),
@@ -349,9 +352,11 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
     let in_dns = world.records("web");
     let members = world.nodes.iter().filter(|node| has_joined(plot, node)).count();
     let is_short = in_dns.len() < places(world).min(members);
+    let are_all_down = world.nodes.iter().all(|node| quality(world, node) == Quality::Nothing);
     // An old runner lacks the last step of the ranking, and `why` says that it is not applied.
-    let may_differ = world.settings.old_nodes > 0
-        && world.nodes.iter().all(|node| quality(world, node) == Quality::Nothing);
+    let may_differ = world.settings.old_nodes > 0 && are_all_down;
+    // A former address stays while no server can replace it, but is never written again.
+    let has_former_address = are_all_down && in_dns.iter().any(|name| name.parse::<IpAddr>().is_ok());
 
     for index in 0..world.nodes.len() {
         if !is_heard(plot, &world.nodes[index]) {
@@ -376,8 +381,9 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
                     quality(world, server)
                 ));
             }
-            let is_in = in_dns.iter().any(|name| row["node"] == **name);
-            if row["shown"] != is_in || (row["publish"] != is_in && !may_differ) {
+            let is_in = in_dns.iter().any(|name| row["node"] == **name || row["address"] == **name);
+            let is_undecided = has_former_address && row["publish"].is_null();
+            if row["shown"] != is_in || (row["publish"] != is_in && !may_differ && !is_undecided) {
                 return Some(format!("DNS has {in_dns:?}, but why on server {index} says {row}"));
             }
         }
