@@ -309,6 +309,12 @@ fn a_lost_run_puts_the_address_of_a_dead_server_in_doubt() {
     story(43_000_419, half_set_up(43_000_419));
 }
 
+/// All running nodes lose their state, and hear only of the failure of three others.
+#[test]
+fn strangers_may_be_published_if_nobody_knows_the_last_write() {
+    story(44_000_706, half_set_up(44_000_706));
+}
+
 #[test]
 fn swarm_with_a_reserve() {
     search(8, |seed| story(seed, with_a_reserve(seed)));
@@ -324,6 +330,18 @@ fn with_a_reserve(seed: u64) -> Recipe {
 #[test]
 fn a_resync_repairs_a_write_that_nobody_remembers() {
     story(11_349_286, Recipe { has_old_nodes: true, ..Recipe::draw(11_349_286) });
+}
+
+/// A node wakes up, and alone takes a dead member for alive. Nobody is left to confirm its suspicion.
+#[test]
+fn the_list_of_a_peer_confirms_a_suspicion() {
+    story(44_000_449, Recipe { has_old_nodes: true, ..Recipe::draw(44_000_449) });
+}
+
+/// One side of a split reports an app as down, and the other that its node has left. The node returns, still down.
+#[test]
+fn an_alarm_from_before_a_goodbye_is_sent_again() {
+    story(43_000_575, Recipe::draw(43_000_575));
 }
 
 /// Three nodes start together, and each has another site that is down.
