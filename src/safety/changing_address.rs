@@ -121,7 +121,7 @@ impl AddressMemory {
             SelfTest::Site => Ok(true),
             SelfTest::Stranger => Err(not_the_site()),
             SelfTest::Silence if self_test(*addr) == SelfTest::Site => Ok(false),
-            SelfTest::Silence if earlier.is_none() => Ok(true),
+            SelfTest::Silence if earlier.is_none_or(|earlier| earlier.was_brief) => Ok(true),
             SelfTest::Silence => Err(format!(
                 "{host} has {found} again, which may be an outdated answer, and no other server can test it; \
                  if it is right, delete /var/lib/picored/state.json.address and run `picored restart`"
@@ -179,6 +179,15 @@ mod tests {
         assert!(decide(OLD, Alone, 86_400, [Silence; 2]).is_err());
         assert_eq!(decide(OLD, Alone, 86_400, [Silence, Site]), Ok(false));
         assert_eq!(decide(OLD, Alone, 0, [Site, Silence]), Ok(true));
+    }
+
+    #[test]
+    fn alone_it_returns_to_an_address_that_an_outdated_answer_has_just_replaced() {
+        let [first, outdated, right] = [OLD, CURRENT, NEW].map(|addr| addr.parse().expect("an address"));
+        let mut memory = AddressMemory::at("home.example.net", first, None);
+        for (found, now) in [(right, 1_000), (outdated, 1_005), (right, 1_020)] {
+            assert_eq!(memory.follow(found, Alone, now, &|_| Silence), Ok(Some(found)));
+        }
     }
 
     #[test]
