@@ -37,7 +37,10 @@ impl EventQueue {
             self.remind(pass, config, findings.outages);
 
             match self.next_step(pass, handler, findings, runner) {
-                NextStep::Send(batch) => return Some(self.start_run(pass, handler, findings, &batch)),
+                NextStep::Send(batch) => {
+                    self.role.ran_without_quorum = pass.world.lacks_quorum();
+                    return Some(self.start_run(pass, handler, findings, &batch));
+                }
                 NextStep::LogOnly(batch) => self.log_without_run(config, findings.publication, &batch),
                 NextStep::Wait(waiting) => {
                     self.state.wait(pass, config, Some(waiting));
@@ -63,12 +66,14 @@ impl EventQueue {
     }
 
     /// Notes that nothing is left to send. If the newest run was another node's and has succeeded, that node has sent
-    /// the events that failed here, so this node has nothing left to retry.
+    /// the events that failed here, so this node has nothing left to retry. Failures during a cut that is over say
+    /// nothing about the handler either.
     fn become_idle(&mut self, pass: &mut Pass<'_>, config: &Config) {
         let newest = self.replica.record.newest_run();
         // A run has a hash only once it has succeeded.
         let is_taken_over = newest.is_some_and(|(node, run)| *node != self.replica.me && run.hash.is_some());
-        if is_taken_over {
+        let was_cut_off = self.role.ran_without_quorum && !pass.world.lacks_quorum();
+        if is_taken_over || was_cut_off {
             self.state.retry.nothing_due(pass.now, config.place);
         }
         self.state.wait(pass, config, None);

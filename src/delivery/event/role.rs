@@ -25,6 +25,8 @@ pub(super) struct Role {
     pub runner_since: Option<Instant>,
     /// Set while this node has packet loss. Its messages would be slow or lost, so other nodes go first.
     has_packet_loss: bool,
+    /// This node had no quorum when its last run started, so it may have been cut off.
+    pub ran_without_quorum: bool,
 }
 
 impl EventQueue {
