@@ -344,6 +344,12 @@ fn an_alarm_from_before_a_goodbye_is_sent_again() {
     story(43_000_575, Recipe::draw(43_000_575));
 }
 
+/// The runner misses the gossip about a hanging app, and then keeps suspecting healthy servers.
+#[test]
+fn heavy_packet_loss_delays_a_removal() {
+    story(46_000_051, Recipe::draw(46_000_051));
+}
+
 /// Three nodes start together, and each has another site that is down.
 #[test]
 fn a_site_that_fails_to_start_delays_the_others_only_by_its_grace() {

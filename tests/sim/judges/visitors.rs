@@ -38,7 +38,7 @@ const NODES_MAX: usize = 20;
 /// The name of a guard, and how the world's facts confirm it.
 type Exception = (&'static str, fn(&Case<'_>) -> bool);
 
-const EXCEPTIONS: [Exception; 17] = [
+const EXCEPTIONS: [Exception; 18] = [
     ("maintenance", |case| !case.is_healthy(case.server)),
     ("slow after a hang", |case| case.server.may_seem_to_hang(case.world.now)),
     ("handler disabled", |case| case.server.has_said_never),
@@ -53,6 +53,7 @@ const EXCEPTIONS: [Exception; 17] = [
     ("retry", |case| case.a_handler_backs_off()),
     ("patience", |case| case.a_run_is_slow_or_was_interrupted()),
     ("suspicion", |case| case.another_suspicion_lacks_confirmations()),
+    ("heavy loss", |case| case.the_writer_doubts_its_majority()),
     ("no vote yet", |case| case.its_majority_needs_a_new_voter()),
     ("write forgotten", |case| case.nobody_knows_the_last_write()),
     ("long split", |case| case.is_long_apart_from_the_writer()),
@@ -404,6 +405,13 @@ impl Case<'_> {
         let are_too_few = !self.world.settings.quorum && self.side().count() < 3;
         (self.world.net.link.loss >= LOSS_HEAVY || are_too_few)
             && self.world.nodes.iter().any(|other| !other.publishes(self.addr) && has_just_vanished(other))
+    }
+
+    /// In heavy packet loss, healthy servers become suspects, and the runner pauses while its quorum depends on them.
+    fn the_writer_doubts_its_majority(&self) -> bool {
+        let is_writer = |node: &&Node| self.last_write().is_some_and(|last| last.by == node.name);
+        let waits = |node: &Node| node.agent.as_ref().is_some_and(|agent| agent.waits());
+        self.world.net.link.loss >= LOSS_HEAVY && self.side().filter(is_writer).any(waits)
     }
 
     /// The writer has lost its state before any peer has heard of the run. Only the next `resync` repairs that.

@@ -328,6 +328,8 @@ pub fn assert_rest(world: &mut World, plot: &Plot, since: Instant) {
     let mails: Vec<_> = mails.collect();
     let may_fail_by_chance =
         world.nodes.iter().any(|node| node.health[0] == Health::Up && node.failing_share() > 0.5);
+    // Several backups may be tried one after the other, and each needs 20 minutes.
+    let has_long_round = world.settings.backup.is_some() && world.nodes.len() > places(world) + 1;
     let has_lost_primary = world.settings.backup.is_some() && !is_heard(plot, &world.nodes[0]);
     // Each switch ends one overload and begins the next, with a mail for each. The first mail may be about a switch
     // before `since`.
@@ -335,7 +337,10 @@ pub fn assert_rest(world: &mut World, plot: &Plot, since: Instant) {
     let count = changes.max(mails.len());
     let excuses = [
         ("most requests fail", may_fail_by_chance && (1..=2).contains(&count)),
-        ("overload without the primary", has_lost_primary && plot.overloaded_at().is_some() && is_late_round),
+        (
+            "late round of an overload",
+            (has_long_round || has_lost_primary) && plot.overloaded_at().is_some() && is_late_round,
+        ),
     ];
     assert!(
         is_excused("histories at rest", &excuses) || count == 0,
@@ -352,11 +357,12 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
     let in_dns = world.records("web");
     let members = world.nodes.iter().filter(|node| has_joined(plot, node)).count();
     let is_short = in_dns.len() < places(world).min(members);
-    let are_all_down = world.nodes.iter().all(|node| quality(world, node) == Quality::Nothing);
     // An old runner lacks the last step of the ranking, and `why` says that it is not applied.
-    let may_differ = world.settings.old_nodes > 0 && are_all_down;
+    let may_differ = world.settings.old_nodes > 0
+        && world.nodes.iter().all(|node| quality(world, node) == Quality::Nothing);
     // A former address stays while no server can replace it, but is never written again.
-    let has_former_address = are_all_down && in_dns.iter().any(|name| name.parse::<IpAddr>().is_ok());
+    let has_former_address = in_dns.iter().any(|name| name.parse::<IpAddr>().is_ok())
+        && world.nodes.iter().all(|node| quality(world, node) >= Quality::Errors);
 
     for index in 0..world.nodes.len() {
         if !is_heard(plot, &world.nodes[index]) {

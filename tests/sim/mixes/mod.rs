@@ -167,7 +167,8 @@ fn seeds_that_once_failed_with_a_wrong_check_or_a_lost_address() {
 fn seeds_that_once_failed_with_a_changing_address() {
     [
         3, 47, 53, 5_879_641, 5_879_685, 41_000_087, 41_000_143, 43_000_362, 43_000_452, 43_000_461,
-        44_000_117, 44_000_207, 44_000_363, 44_000_473, 44_000_671, 44_000_848,
+        44_000_117, 44_000_207, 44_000_363, 44_000_473, 44_000_671, 44_000_848, 46_000_106, 46_000_138,
+        47_000_301,
     ]
     .into_iter()
     .for_each(play_with_a_changing_address);
@@ -177,7 +178,7 @@ fn seeds_that_once_failed_with_a_changing_address() {
 fn seeds_that_once_failed_with_a_pool() {
     [
         41_000_035, 41_000_071, 41_000_171, 43_000_094, 43_000_098, 43_000_171, 43_000_173, 43_000_263,
-        44_000_202, 44_000_577, 44_000_818,
+        44_000_202, 44_000_577, 44_000_818, 47_000_195,
     ]
     .into_iter()
     .for_each(play_with_a_pool);
@@ -203,6 +204,7 @@ fn seeds_that_once_failed_with_standbys() {
         37_750_247,
         37_750_249,
         44_000_257,
+        46_000_082,
         232_638_023,
     ]
     .into_iter()

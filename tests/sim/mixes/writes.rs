@@ -1,5 +1,7 @@
 //! Sends one write a second to each address of a site with read-only standbys. The primary is the first server.
 
+use std::time::Duration;
+
 use picored::time::Instant;
 
 use super::judge::is_in_maintenance;
@@ -7,10 +9,13 @@ use super::plot::Plot;
 use crate::engine::node::{Health, Node};
 use crate::engine::world::World;
 use crate::judges::excuses::is_excused;
-use crate::mins;
+use crate::{mins, secs};
 
 /// How many more writes may be refused after a fault than without picored.
 const EXCESS_MAX: u32 = 15;
+
+/// A restarted node waits this long for a missing peer, and keeps the marks of its previous process meanwhile.
+const SETTLE: Duration = secs(20);
 
 #[derive(Default)]
 pub struct Writes {
@@ -64,6 +69,7 @@ impl Writes {
             ),
             ("split", plot.apart.is_some()),
             ("old address", world.nodes.iter().any(Node::is_behind_its_line)),
+            ("old mark", primary.marks.is_out && world.now < primary.started + SETTLE),
             ("turn", plot.in_turn == Some(0) || is_in_maintenance(plot, primary)),
             ("old copy", plot.behind.is_some_and(|(server, _)| server == 0)),
         ];
