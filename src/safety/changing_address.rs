@@ -16,8 +16,9 @@ const FORMER_MAX: usize = 32;
 const CACHED_SECS: u64 = 600;
 /// The same time if the current address is lost, so that a wrong move costs only a restart.
 const CACHED_SECS_IF_LOST: u64 = 120;
-/// If the server leaves an address within this many seconds of taking it, DNS is giving two answers by turns.
-const BRIEF_SECS: u64 = 30;
+/// If the server leaves an address within this many seconds of taking it, DNS is giving two answers by turns. That lasts
+/// for the name's TTL, which is usually a minute.
+const BRIEF_SECS: u64 = 90;
 
 /// The addresses that a server has and has had. A file beside the state file keeps them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -185,7 +186,7 @@ mod tests {
     fn alone_it_returns_to_an_address_that_an_outdated_answer_has_just_replaced() {
         let [first, outdated, right] = [OLD, CURRENT, NEW].map(|addr| addr.parse().expect("an address"));
         let mut memory = AddressMemory::at("home.example.net", first, None);
-        for (found, now) in [(right, 1_000), (outdated, 1_005), (right, 1_020)] {
+        for (found, now) in [(right, 1_000), (outdated, 1_060), (right, 1_075)] {
             assert_eq!(memory.follow(found, Alone, now, &|_| Silence), Ok(Some(found)));
         }
     }
