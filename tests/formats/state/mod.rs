@@ -99,7 +99,8 @@ fn handlers_change_nothing_at_first_and_continue_where_they_were() {
     for mut node in Node::open_idle() {
         node.run_for(180);
         // The other nodes are missing, so the Resync rule applies.
-        assert_eq!(node.runs("dns", &variables), ["web,7,,", "web,8,,", "web,9,,", "web,10,,"]);
+        let resyncs = (7..=10).flat_map(|number| [format!("api,{number},,"), format!("web,{number},,")]);
+        assert_eq!(node.runs("dns", &variables), Vec::from_iter(resyncs));
         for handler in ["hosts", "legacy"] {
             assert_eq!(node.runs(handler, &variables), [""; 0], "{handler}");
         }
@@ -108,7 +109,7 @@ fn handlers_change_nothing_at_first_and_continue_where_they_were() {
         node.run_for(30);
         node.request(&json!({ "cmd": "maint", "app": "api", "to": "off" }));
         node.run_for(30);
-        assert_eq!(node.runs("dns", &variables)[4..], ["web,11,,127.0.0.1", "api,7,127.0.0.1,", "api,8,,"]);
+        assert_eq!(node.runs("dns", &variables)[8..], ["web,11,,127.0.0.1", "api,11,127.0.0.1,", "api,12,,"]);
         assert_eq!(node.runs("hosts", &variables), ["web,5,,127.0.0.1"]);
         assert_eq!(node.runs("legacy", &["GENERATION", "ADDR", "STATE"]), ["11,127.0.0.1,up"]);
     }
@@ -142,8 +143,13 @@ fn an_interrupted_run_is_repeated_once_after_its_timeout() {
         node.run_for(30);
         assert_eq!(node.runs("dns", &variables), [""; 0], "the interrupted handler may still be running");
         node.run_for(150);
-        assert_eq!(node.runs("dns", &variables)[0], "web,8,127.0.0.1 127.0.0.4,127.0.0.2");
-        assert!(node.runs("dns", &["REASON"])[1..].iter().all(|reason| reason == "resync"));
+        let runs = node.runs("dns", &variables);
+        let first = runs.iter().position(|run| run.starts_with("web,")).expect("a run for web");
+        assert_eq!(runs[first], "web,8,127.0.0.1 127.0.0.4,127.0.0.2");
+
+        let mut reasons = node.runs("dns", &["REASON"]);
+        reasons.remove(first);
+        assert!(reasons.iter().all(|reason| reason == "resync"), "{reasons:?}");
     }
 }
 
