@@ -15,7 +15,7 @@ use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::tag::Tag;
 use crate::delivery::inputs::world::World;
 use crate::membership::{Member, State};
-use crate::safety::ranking::{Instance, Verdict};
+use crate::safety::ranking::Instance;
 use crate::time::{Instant, earliest};
 
 /// The pause between the frequent runs. After [`FREQUENT_FOR`] it doubles with each run, up to `resync`.
@@ -94,8 +94,7 @@ impl Resync {
 
         // While a member is missing, the other side may have published healthy servers. A resync must not replace them
         // with a set in which no server is known to serve.
-        let serves = |server: &&Instance| server.is_good() || server.verdict() == Verdict::Unchecked;
-        let may_write = may_differ_since.is_none() || desired.iter().any(serves);
+        let may_write = may_differ_since.is_none() || desired.iter().any(|server| server.serves());
         if may_write { Some(at) } else { None }
     }
 

@@ -79,6 +79,11 @@ impl Instance {
         }
     }
 
+    /// Whether it is good, or answers this node's probes although its picored does not check it.
+    pub fn serves(&self) -> bool {
+        self.is_good() || self.verdict() == Verdict::Unchecked
+    }
+
     /// Whether it is meant to be published although it fails some requests.
     pub fn is_overloaded(&self) -> bool {
         self.is_good() && self.verdict().fails_some_requests()

@@ -7,7 +7,7 @@
 use super::Ranking;
 use super::instance::Instance;
 use super::need::{Need, Strained, can_do_without};
-use super::site::{Site, serves};
+use super::site::Site;
 use super::verdict::{Rank, Verdict};
 use crate::safety::AppPolicy;
 
@@ -75,7 +75,7 @@ impl Site<'_> {
         for server in &self.servers {
             if is_strained(server) && server.fault.is_none() {
                 strained += 1;
-            } else if serves(server) {
+            } else if server.serves() {
                 others += 1;
             }
         }

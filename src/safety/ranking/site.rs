@@ -122,15 +122,10 @@ impl<'a> Site<'a> {
 
 /// Whether the server serves, and its page has the text that the checks look for. A lower rank is better.
 fn serves_right_page(server: &Instance, verdict: Verdict) -> bool {
-    serves(server) && verdict.rank() < Rank::Mismatch
+    server.serves() && verdict.rank() < Rank::Mismatch
 }
 
 /// Whether the server does not serve, and is not merely waiting for its first results.
 fn has_failed(server: &Instance, verdict: Verdict) -> bool {
     !serves_right_page(server, verdict) && (verdict != Verdict::Pending || server.fails_to_start())
-}
-
-/// Whether the server is good, or answers this node's probes although its picored does not check it.
-pub(super) fn serves(server: &Instance) -> bool {
-    server.is_good() || server.verdict() == Verdict::Unchecked
 }
