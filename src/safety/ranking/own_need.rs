@@ -69,11 +69,11 @@ impl Site<'_> {
     /// Case `site-overload`: says whether none, some or most of the servers satisfy `is_strained`. It is most if they
     /// are at least two, and outnumber the other servers that serve.
     ///
-    /// Servers that are dead, silent or unreachable count on neither side.
+    /// Servers that are dead, silent, unreachable or without a proven address count on neither side.
     fn strained(&self, is_strained: &dyn Fn(&Instance) -> bool) -> Strained {
         let (mut strained, mut others) = (0, 0);
         for server in &self.servers {
-            if is_strained(server) && server.fault.is_none() {
+            if is_strained(server) && server.fault.is_none() && !server.has_lost_address() {
                 strained += 1;
             } else if server.serves() {
                 others += 1;
