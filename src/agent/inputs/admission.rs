@@ -74,7 +74,7 @@ impl Agent {
 fn is_gone(server: &Instance) -> bool {
     match server.verdict() {
         Verdict::Dead => true,
-        Verdict::Maintenance | Verdict::Left => !server.member.is_running(),
+        Verdict::Down | Verdict::Maintenance | Verdict::Left => !server.member.is_running(),
         _ => false,
     }
 }
