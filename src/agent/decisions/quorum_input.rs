@@ -70,10 +70,20 @@ pub(super) fn probe_of_node(apps: &[OwnApp], probes: &EndpointProbes, node: &str
         return Probe::Failed;
     }
 
-    let keys = apps.iter().map(|own| ProbeKey::node(own.name(), &node.into(), Purpose::Failed));
-    let results = keys.filter(|key| probes.is_wanted(key)).map(|key| Probe::of(probes.last(&key)));
     // `Answered` sorts before `Pending`, and that before `Failed`, so the minimum is the best result.
-    results.min().unwrap_or(Probe::Failed)
+    apps.iter().filter_map(|own| probe_of_app(probes, own.name(), node)).min().unwrap_or(Probe::Failed)
+}
+
+/// The result of probing one app of the missing `node`, or `None` if it is not probed. The probe for the alerts asks the
+/// same address, so its answer overrides an earlier failure.
+fn probe_of_app(probes: &EndpointProbes, app: &str, node: &str) -> Option<Probe> {
+    let key = |purpose| ProbeKey::node(app, &node.into(), purpose);
+    let last = probes.last(&key(Purpose::Failed));
+    let has_answered_since =
+        last.is_some_and(|last| probes.answered_at(&key(Purpose::Alarm)) > Some(last.ended));
+
+    let result = if has_answered_since { Probe::Answered } else { Probe::of(last) };
+    probes.is_wanted(&key(Purpose::Failed)).then_some(result)
 }
 
 /// Describes every member for the count of the votes.
