@@ -1,6 +1,6 @@
 # Each target calls cargo or a script. Most install missing tools first. `make help` lists the targets.
-# named and nginx are in /usr/sbin, and a new cargo may be in ~/.cargo/bin.
-export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/sbin:/sbin
+# named and nginx are in /usr/sbin, and rustup's Rust comes before an older one of the system.
+export PATH := $(HOME)/.cargo/bin:$(PATH):/usr/sbin:/sbin
 PREFIX ?= /usr/local
 SEEDS ?= 1000
 SECONDS ?= 60

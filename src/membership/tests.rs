@@ -551,8 +551,8 @@ fn a_target_that_advertises_another_address_is_retried_slowly() {
 #[test]
 fn long_gone_members_are_forgotten_unless_they_are_expected() {
     let mut net = Net::new(&["a", "b", "c"]);
-    for i in 0..3 {
-        net.nodes[i].config.forget_after = 60 * SECOND;
+    for node in &mut net.nodes {
+        node.config.forget_after = 60 * SECOND;
     }
     net.nodes[0].config.members = vec!["b".into()];
     net.run(5 * SECOND);

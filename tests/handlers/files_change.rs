@@ -268,9 +268,11 @@ fn ask(port: u16, name: &str) -> Vec<String> {
         return vec![];
     };
     // Each record is 16 bytes: a pointer to the name, type, class, lifetime, length and the address.
-    let records = answer[..len].get(query.len()..).unwrap_or_default().chunks_exact(16);
-    let mut found: Vec<String> =
-        records.map(|record| record[12..].iter().map(u8::to_string).collect::<Vec<_>>().join(".")).collect();
+    let (records, _) = answer[..len].get(query.len()..).unwrap_or_default().as_chunks::<16>();
+    let mut found: Vec<String> = records
+        .iter()
+        .map(|record| record[12..].iter().map(u8::to_string).collect::<Vec<_>>().join("."))
+        .collect();
     found.sort();
     found
 }

@@ -16,7 +16,7 @@ fn scene() -> Scene {
 fn happened(scene: &mut Scene, event: MemberEvent, name: &str, tags: &[(&str, &str)]) {
     let mut member = member(name);
     member.meta = encoded(tags);
-    let member = Some(&member).filter(|_| event != Reap);
+    let member = (event != Reap).then_some(&member);
     scene.delivery.handle_member(scene.now, event, name, member);
     scene.look();
 }
