@@ -78,7 +78,7 @@ pub fn parse_state(value: &str) -> Option<(AppState, bool)> {
     if value == UNTRIED {
         return Some((AppState::Unknown, false));
     }
-    let state = AppState::parse(value.strip_suffix('!').unwrap_or(value))?;
+    let state = AppState::parse(value.trim_suffix('!'))?;
     Some((state, value.ends_with('!')))
 }
 

@@ -20,7 +20,7 @@ pub fn follow(target: &HttpTarget, outcome: &Outcome, location: Option<&str>) ->
     let (host, path) = url.split_once('/').unwrap_or((url, ""));
     let next = of_other_name(target);
 
-    let [host, expected] = [host, &next.host].map(|host| host.strip_suffix(usual_port).unwrap_or(host));
+    let [host, expected] = [host, &next.host].map(|host| host.trim_suffix(usual_port));
     if !host.eq_ignore_ascii_case(expected) || target.path.strip_prefix('/') != Some(path) {
         return None;
     }

@@ -55,7 +55,7 @@ fn listed_targets(report: &mut Report, root: &Section<'_, Top>, allow: &[Cidr]) 
             Target::Addr(_) => check_allowed(report, &spot, &target, allow),
             Target::Name { host, port } => {
                 // Ignore case and a trailing dot.
-                let bare = host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase();
+                let bare = host.trim_suffix('.').to_ascii_lowercase();
                 match hosts.get(&(bare.clone(), *port)) {
                     None => hosts.insert((bare, *port), host.clone()),
                     Some(same) => {

@@ -20,7 +20,7 @@ pub fn http(text: &str) -> Result<HttpTarget, String> {
     }
     let Literal { addr, is_localhost } = literal(bracketed(host)?, Some(80))?;
     // Omit port 80, as browsers and curl do.
-    Ok(HttpTarget { is_localhost, ..HttpTarget::new(addr, host.strip_suffix(":80").unwrap_or(host), &path) })
+    Ok(HttpTarget { is_localhost, ..HttpTarget::new(addr, host.trim_suffix(":80"), &path) })
 }
 
 /// The URL of an https check. A host name is not looked up: the request goes to `localhost`.
@@ -39,7 +39,7 @@ pub fn https(text: &str) -> Result<HttpTarget, String> {
     })?;
     let ip = if let Host::Ip(ip) = name { Some(ip) } else { None };
     let addr = (ip.unwrap_or(Ipv4Addr::LOCALHOST.into()), port.unwrap_or(HTTPS_PORT)).into();
-    let plain = HttpTarget::new(addr, host.strip_suffix(":443").unwrap_or(host), &path);
+    let plain = HttpTarget::new(addr, host.trim_suffix(":443"), &path);
     let tls = Tls { credentials: login.map(credentials), ..Tls::default() };
     Ok(HttpTarget { is_localhost: ip.is_none(), tls: Some(Box::new(tls)), ..plain })
 }

@@ -149,7 +149,7 @@ impl Record {
 
 /// The name in lower case, without a dot at the end.
 pub fn normal(name: &str) -> String {
-    name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
+    name.trim_suffix('.').to_ascii_lowercase()
 }
 
 /// Whether `name` is `zone` itself or a name below it.

@@ -98,7 +98,7 @@ impl Target {
     /// Whether two different names may mean the same server: they differ only in case or in a final dot, or one lacks
     /// the domain, as with `par1` and `par1.example.com`.
     pub fn are_alike(a: &str, b: &str) -> bool {
-        let bare = |name: &str| name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
+        let bare = |name: &str| name.trim_suffix('.').to_ascii_lowercase();
         let (short, long) = if a.len() <= b.len() { (bare(a), bare(b)) } else { (bare(b), bare(a)) };
         let rest = long.strip_prefix(&*short);
         a != b && rest.is_some_and(|rest| rest.is_empty() || (rest.starts_with('.') && !short.contains('.')))

@@ -25,11 +25,7 @@ pub const ELLIPSIS: &str = "…";
 
 /// At most `max` bytes of `text`, cut between characters.
 pub fn cut(text: &str, max: usize) -> &str {
-    let mut end = text.len().min(max);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    &text[..end]
+    &text[..text.floor_char_boundary(max)]
 }
 
 /// Like [`cut`], but text that was cut ends with `…`, which counts towards `max`. The result is empty if there is no

@@ -403,7 +403,7 @@ fn subject(mail: &str) -> String {
     let mut bytes = Vec::new();
     for word in header.split("\r\n ") {
         assert!(word.len() <= 75, "{word}");
-        let text = word.strip_prefix("=?utf-8?Q?").and_then(|rest| rest.strip_suffix("?="));
+        let text = word.strip_circumfix("=?utf-8?Q?", "?=");
         let mut text = text.expect("an encoded word").bytes();
         while let Some(byte) = text.next() {
             bytes.push(match byte {

@@ -94,9 +94,7 @@ fn layers(lib: &str) -> Layers {
         if let Some(text) = line.strip_prefix("// layer ") {
             layer = text.split(':').next().unwrap().parse().expect("a layer's number");
         }
-        if let Some(name) =
-            line.trim_start_matches("pub ").strip_prefix("mod ").and_then(|rest| rest.strip_suffix(';'))
-        {
+        if let Some(name) = line.trim_start_matches("pub ").strip_circumfix("mod ", ';') {
             layers.insert(name.into(), layer);
         }
     }

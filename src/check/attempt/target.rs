@@ -161,7 +161,7 @@ pub struct Tls {
 /// Returns the Host header for an address. Like browsers and curl, it omits port 80.
 pub fn host_of(addr: SocketAddr) -> Box<str> {
     let text = addr.to_string();
-    text.strip_suffix(":80").unwrap_or(&text).into()
+    text.trim_suffix(":80").into()
 }
 
 /// The expected response body.

@@ -66,7 +66,7 @@ fn host(text: &str) -> Result<Host<'_>, String> {
     if let Ok(ip) = text.parse() {
         return Ok(Host::Ip(ip));
     }
-    let name = text.strip_suffix('.').unwrap_or(text);
+    let name = text.trim_suffix('.');
     if name.len() > 253 || !name.split('.').all(is_dns_label) {
         return Err(format!("{} is neither an IP address nor a host name", quoted(text)));
     }
@@ -100,9 +100,9 @@ fn correction(text: &str) -> Option<String> {
     };
 
     // Drop a port that was written twice, a final dot, and brackets around anything but an IPv6 address.
-    let host = host.strip_suffix(&format!(":{}", port.unwrap_or_default())).unwrap_or(host);
-    let host = host.strip_suffix('.').unwrap_or(host);
-    let inside = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    let host = host.trim_suffix(&format!(":{}", port.unwrap_or_default()));
+    let host = host.trim_suffix('.');
+    let inside = host.strip_circumfix('[', ']');
     let host = inside.filter(|inside| !inside.contains(':')).unwrap_or(host);
 
     let is_ipv4 = host.bytes().all(|b| b.is_ascii_digit() || b == b'.');

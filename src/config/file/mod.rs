@@ -68,7 +68,7 @@ impl Value<'_> {
     /// other programs write.
     pub fn count(&self) -> Option<u64> {
         let written = if let Kind::Number(digits) = self.kind { digits } else { self.text()? };
-        units::whole(written.strip_suffix(".0").unwrap_or(written))
+        units::whole(written.trim_suffix(".0"))
     }
 
     pub fn text(&self) -> Option<&str> {

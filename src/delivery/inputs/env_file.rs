@@ -50,8 +50,7 @@ pub fn read(text: &str) -> Contents {
             contents.wrong.push(at("must not contain a NUL character"));
         } else {
             // The value without its outer quotes, if it has a pair.
-            let unquoted =
-                ['"', '\''].iter().find_map(|&quote| value.strip_prefix(quote)?.strip_suffix(quote));
+            let unquoted = ['"', '\''].iter().find_map(|&quote| value.strip_circumfix(quote, quote));
             if let Some(why) = ambiguity(value, unquoted.is_some()) {
                 contents.notes.push(at(&format!("{name} {why}")));
             }

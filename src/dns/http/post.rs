@@ -131,7 +131,7 @@ impl<'a> Url<'a> {
         let (login, server) =
             authority.rsplit_once('@').map_or((None, authority), |(login, server)| (Some(login), server));
         let origin = format!("{scheme}://{server}");
-        let path = format!("/{}", path.strip_prefix('/').unwrap_or(path));
+        let path = format!("/{}", path.trim_prefix('/'));
 
         let uri: Uri = format!("{origin}{path}").parse().ok()?;
         // If no port was recognized, `server` must be just the host. Otherwise it has an invalid port, which the HTTP

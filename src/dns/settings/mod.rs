@@ -90,7 +90,7 @@ pub fn consists_of(text: &str, others: &str) -> bool {
 fn url(profile: &Profile, environment: &Environment) -> Result<String> {
     let setting = profile.url_setting;
     let url = environment.get(setting).unwrap_or(profile.default_url);
-    let url = url.strip_suffix('/').unwrap_or(url);
+    let url = url.trim_suffix('/');
 
     let Some((scheme @ ("http" | "https"), rest)) = url.split_once("://") else {
         return Err(Error::setting(format!("{setting} must begin with https:// or http://")));

@@ -13,7 +13,7 @@ pub const HISTORY: &str = "history";
 
 /// Returns the directory of a file, or `.` for a bare name.
 pub fn folder(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    path.parent().filter(|folder| !folder.is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Returns `path` with a dot and `suffix` appended.

@@ -36,7 +36,7 @@ pub(super) fn add_site_outages(rows: &mut [Row]) {
 
 /// The gaps in a row. Those before `summed` are left out, because that older time is stored as totals and not as spans.
 fn gaps(row: &Row) -> Vec<Range<u32>> {
-    let between_spans = row.spans.windows(2).map(|pair| pair[0].to..pair[1].from);
+    let between_spans = row.spans.array_windows().map(|[before, after]| before.to..after.from);
     between_spans.filter(|gap| !gap.is_empty() && gap.start >= row.summed).collect()
 }
 

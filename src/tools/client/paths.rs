@@ -56,7 +56,7 @@ pub fn require_config(config: &Path) -> Result<(), String> {
         return Err(if metadata.is_dir() { "is a directory" } else { "is not a regular file" }.into());
     }
     let head = head_of(config, CONFIG_FILE_MAX).map_err(reason)?;
-    let text = head.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&head).trim_ascii_start();
+    let text = head.trim_prefix("\u{feff}".as_bytes()).trim_ascii_start();
     let hint = match text {
         [b'{', ..] => return Ok(()),
         [b'#', ..] | [b'/', b'/' | b'*', ..] => ", and JSON has no comments (see `picored check-config`)",

@@ -82,9 +82,8 @@ fn listens_at(pid: u32) -> Option<String> {
     let entries = fs::read_dir(format!("/proc/{pid}/fd")).ok()?;
     let links = entries.flatten().filter_map(|entry| fs::read_link(entry.path()).ok());
     // The inodes of the process's sockets. The kernel's table below has the path for each inode.
-    let inodes: Vec<String> = links
-        .filter_map(|link| Some(link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned()))
-        .collect();
+    let inodes: Vec<String> =
+        links.filter_map(|link| Some(link.to_str()?.strip_circumfix("socket:[", ']')?.to_owned())).collect();
     let sockets = fs::read(format!("/proc/{pid}/net/unix")).ok()?;
     // The columns are "Num RefCount Protocol Flags Type St Inode Path". Flag 00010000 marks a listener.
     String::from_utf8_lossy(&sockets).lines().find_map(|line| {

@@ -95,7 +95,7 @@ const NOT_FOUND: i32 = 2;
 fn by_libc(host: &str) -> Result<Vec<IpAddr>, String> {
     let found = (host, 0u16).to_socket_addrs().map_err(|error| {
         let text = error.to_string();
-        text.strip_prefix("failed to lookup address information: ").unwrap_or(&text).to_owned()
+        text.trim_prefix("failed to lookup address information: ").to_owned()
     })?;
     Ok(found.map(|addr| addr.ip()).collect())
 }

@@ -559,7 +559,7 @@ fn log_field<'a>(line: &'a str, key: &str) -> Option<&'a str> {
     let value = |word: &'a str| word.strip_prefix(key)?.strip_prefix('=');
     // A colon ends the fields and begins the sentence.
     let word = line.split_ascii_whitespace().find_map(value)?;
-    Some(word.strip_suffix(':').unwrap_or(word).trim_matches('"'))
+    Some(word.trim_suffix(':').trim_matches('"'))
 }
 
 #[cfg(test)]

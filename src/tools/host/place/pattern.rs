@@ -45,7 +45,8 @@ fn after_match(pattern: &[u8], byte: u8) -> Option<&[u8]> {
 
     let is_negated = matches!(rest[0], b'!' | b'^');
     let set = &rest[usize::from(is_negated)..end];
-    let is_in_range = set.windows(3).any(|range| range[1] == b'-' && (range[0]..=range[2]).contains(&byte));
+    let is_in_range =
+        set.array_windows().any(|&[first, dash, last]| dash == b'-' && (first..=last).contains(&byte));
     let is_in_set = set.contains(&byte) || is_in_range;
     if is_in_set == is_negated { None } else { Some(&rest[end + 1..]) }
 }

@@ -43,11 +43,11 @@ impl SiteUrl {
         let name = name.trim_end_matches('.').to_ascii_lowercase();
         let is_label =
             |label: &str| !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
-        let labels = name.strip_prefix("*.").unwrap_or(&name);
+        let labels = name.trim_prefix("*.");
         // A name needs at least two labels, and must not be an IP address. It may begin with `*.`.
         let is_name =
             labels.contains('.') && labels.split('.').all(is_label) && name.parse::<IpAddr>().is_err();
-        let path = format!("/{}", path.strip_prefix('/').unwrap_or(path));
+        let path = format!("/{}", path.trim_prefix('/'));
         let bare = name.strip_prefix("www.").unwrap_or(labels).into();
         is_name.then_some(Self { name, bare, is_https, port: port.unwrap_or(usual_port(is_https)), path })
     }

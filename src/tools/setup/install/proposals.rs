@@ -96,7 +96,7 @@ pub fn site() -> String {
     let names = WebServers::find(None).site_names();
     let Some(first) = names.first() else { return String::new() };
 
-    let bare = first.strip_prefix("www.").unwrap_or(first);
+    let bare = first.trim_prefix("www.");
     Vec::from_iter([format!("www.{bare}"), bare.into()].into_iter().filter(|name| names.contains(name)))
         .join(" ")
 }

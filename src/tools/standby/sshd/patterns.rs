@@ -33,7 +33,7 @@ pub fn matches(pattern: &str, text: &str) -> bool {
 pub fn matches_client(list: &str, host: &str, address: IpAddr) -> bool {
     let mut is_listed = false;
     for entry in list.split(',') {
-        let pattern = entry.strip_prefix('!').unwrap_or(entry);
+        let pattern = entry.trim_prefix('!');
         if matches_address(pattern, address) || matches(&pattern.to_ascii_lowercase(), host) {
             if entry.starts_with('!') {
                 return false;

@@ -78,7 +78,7 @@ fn ask_secrets(provider: &Provider<'_>) -> Result<String, String> {
 /// Makes a line for `dns.env` from the operator's answer, which may be the secret alone, the whole value or the whole
 /// line. `form` is the value with a placeholder at its end, such as `hmac-sha256:picored:SECRET`.
 fn secret_line(variable: &str, form: &str, answer: &str) -> String {
-    let value = answer.strip_prefix(&format!("{variable}=")).unwrap_or(answer).trim_matches('"');
+    let value = answer.trim_prefix(&format!("{variable}=")).trim_matches('"');
     match form.rsplit_once(':') {
         Some((key, _)) if !value.contains(':') => format!("{variable}={key}:{value}\n"),
         _ => format!("{variable}={value}\n"),

@@ -88,7 +88,7 @@ fn without(line: &str, is_unwanted: IsUnwanted) -> String {
         let words = piece.strip_suffix(';').unwrap_or_default().split_whitespace();
         if is_unwanted(&Vec::from_iter(words.map(|word| word.trim_matches(['"', '\''])))) {
             let space = &piece[..piece.len() - piece.trim_start().len()];
-            rest += space.strip_suffix(' ').unwrap_or(space);
+            rest += space.trim_suffix(' ');
         } else {
             rest += piece;
         }

@@ -137,7 +137,7 @@ fn inherit(accounts: &mut Accounts, role: &str, member: &str) -> bool {
 
 /// Turns `'USER'@'HOST'` into `USER@HOST`.
 fn key_of_grantee(grantee: &str) -> String {
-    let inner = grantee.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')).unwrap_or(grantee);
+    let inner = grantee.strip_circumfix('\'', '\'').unwrap_or(grantee);
     inner.replace("'@'", "@")
 }
 

@@ -101,12 +101,12 @@ fn add(pairs: &mut OptionList, key: &str, value: &str) {
     if key.len() >= KEY_BYTES_MAX || pairs.len() >= OPTIONS_MAX {
         return;
     }
-    if let Some(table) = value.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) {
+    if let Some(table) = value.strip_circumfix('{', '}') {
         pairs.push((key.into(), String::new()));
         for (name, value) in items(table).into_iter().filter_map(|item| item.split_once([':', '='])) {
             add(pairs, &joined(key, name), value);
         }
-    } else if let Some(list) = value.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+    } else if let Some(list) = value.strip_circumfix('[', ']') {
         pairs.push((key.into(), Vec::from_iter(items(list).into_iter().map(unquoted)).join(",")));
     } else {
         pairs.push((key.into(), unquoted(value).into()));
