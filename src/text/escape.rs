@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::width::is_combining;
+use super::marks::is_combining;
 
 /// Escapes backslashes and control, invisible and bidirectional characters.
 ///

@@ -4,6 +4,7 @@
 pub mod alike;
 mod escape;
 mod logfmt;
+mod marks;
 pub mod passwords;
 mod spelling;
 #[cfg(test)]

@@ -40,7 +40,9 @@ fn ordinary_input_is_shown_unchanged() {
 #[test]
 fn wide_and_combining_characters_are_measured_correctly() {
     let cases = [("fra1", 4), ("zürich", 6), ("zu\u{308}rich", 6), ("東京", 4), ("🔥", 2), ("→☀", 2)];
-    for (text, width) in cases {
+    // Marks at both ends of the table, in Thai, around a digit, and the letter just behind a range.
+    let marks = [("a\u{300}", 1), ("a\u{e01ef}", 1), ("ก\u{e34}", 1), ("1\u{20e3}", 1), ("a\u{370}", 2)];
+    for (text, width) in cases.into_iter().chain(marks) {
         assert_eq!(columns(text), width, "{text}");
     }
 }

@@ -1,5 +1,7 @@
 //! How many columns a text takes on a terminal, so that tables line up.
 
+use super::marks::is_combining;
+
 /// Returns the width of `text` on a terminal.
 pub fn columns(text: &str) -> usize {
     text.chars().map(width).sum()
@@ -12,15 +14,6 @@ pub fn width(c: char) -> usize {
         _ if WIDE.iter().any(|&(first, last)| (first..=last).contains(&u32::from(c))) => 2,
         _ => usize::from(!is_combining(c)),
     }
-}
-
-/// Whether `c` combines with the letter before it, like the dots of a decomposed umlaut. The standard library does not tell
-/// that directly, but it escapes such a character only at the start of a string.
-pub(super) fn is_combining(c: char) -> bool {
-    // A combining character is escaped when it stands alone, but not after an `x`.
-    !c.is_ascii()
-        && c.escape_debug().len() > 1
-        && ['x', c].iter().collect::<String>().escape_debug().count() == 2
 }
 
 /// Double-width characters (Unicode East Asian Width W and F). Gaps between emoji are treated as emoji.
