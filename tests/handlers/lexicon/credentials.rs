@@ -6,8 +6,10 @@ use super::{CURRENT, HELPERS, is_installed};
 
 const MANUAL: &str = include_str!("../../../etc/docs/lexicon.md");
 const TRIED: &str = include_str!("README.md");
-/// Two settings, and other names for the key and its secret.
-const OPTIONAL: [&str; 4] = [
+/// OVH's second way to log in. At Route 53, two settings, and other names for the key and its secret.
+const OPTIONAL: [&str; 6] = [
+    "LEXICON_OVH_AUTH_CLIENT_ID",
+    "LEXICON_OVH_AUTH_CLIENT_SECRET",
     "LEXICON_ROUTE53_PRIVATE_ZONE",
     "LEXICON_ROUTE53_ZONE_ID",
     "LEXICON_ROUTE53_AUTH_USERNAME",

@@ -23,3 +23,11 @@ else:
         return request(session, method, re.sub("^https:/", LOCAL, url), **options)
 
     requests.Session.request = redirected
+
+# Plays a later release of the library, in which the provider has one more option.
+if option := os.environ.get("TEST_NEW_OPTION"):
+    import importlib
+
+    provider = importlib.import_module(f"lexicon._private.providers.{os.environ['LEXICON_PROVIDER']}").Provider
+    configure = provider.configure_parser
+    provider.configure_parser = lambda parser: (configure(parser), parser.add_argument(option))

@@ -138,6 +138,16 @@ fn a_run_does_not_undo_the_change_of_another_site_in_the_zone() {
     }
 }
 
+#[test]
+fn a_second_way_to_log_in_does_not_stop_the_first() {
+    let Some(api) = Api::start() else { return };
+    api.reset("", &www(&["192.0.2.1"]));
+
+    api.run(CURRENT, "vultr", "192.0.2.2").env("TEST_NEW_OPTION", "--auth-client-id").ends_with(0);
+
+    assert_eq!(api.state("records"), www(&["192.0.2.2"]));
+}
+
 fn both(address: &str) -> Value {
     json!([["example.test", "A", address], [WWW, "A", address]])
 }
