@@ -140,7 +140,7 @@ impl Churn {
     }
 
     fn ping(&self) {
-        for seq in 1_000_000.. {
+        for seq in 1_000_000..=u32::MAX {
             self.nodes.iter().for_each(|(name, addr)| self.crowd.ping(name, *addr, seq));
             thread::sleep(self.timing.probe_interval);
         }
@@ -149,7 +149,7 @@ impl Churn {
     /// Joins each node, and then exchanges the table at the interval of memberlist's pushPullScale.
     fn synchronise(&self) {
         let scale = 1 + self.members.div_ceil(32).next_power_of_two().ilog2();
-        for round in 0.. {
+        for round in 0..=u32::MAX {
             for (_, addr) in &self.nodes {
                 self.crowd.push_pull(*addr, round == 0);
             }

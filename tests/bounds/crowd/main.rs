@@ -149,7 +149,7 @@ impl Crowd {
     }
 
     fn keep_pinging(&self, target: SocketAddr, rate: u32) {
-        for seq in 1_000_000.. {
+        for seq in 1_000_000..=u32::MAX {
             self.ping("n0", target, seq);
             thread::sleep(Duration::from_secs(1) / rate);
         }
@@ -228,7 +228,7 @@ impl Crowd {
     }
 
     fn tell_news(&self, target: SocketAddr, rate: u32) {
-        for turn in 0_u32.. {
+        for turn in 0..=u32::MAX {
             thread::sleep(NEWS / rate);
             let mut players = self.players.lock().expect("no panic");
             let (i, from) = (random(players.len()), random(players.len()));
