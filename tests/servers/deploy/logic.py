@@ -6,6 +6,7 @@ import os
 import pathlib
 import subprocess
 import sys
+import threading
 import unittest
 from types import SimpleNamespace
 from unittest import mock
@@ -20,6 +21,7 @@ from deployment.setup import phases, sync
 from deployment.setup.keys import Rotation
 from deployment.setup.relay import Relay
 from deployment.ssh.shell import Shell
+from deployment.ssh.terminal import Terminal
 from deployment.wanted import CONFIG, expanded, gossip_keys, settings, with_keys
 
 
@@ -261,6 +263,22 @@ class Releases(unittest.TestCase):
 
     def test_a_forgotten_release_is_refused(self):
         self.assertRaises(Failure, Journal({}, {"a": 7, "b": 0}).missed_by, "b")
+
+
+class Questions(unittest.TestCase):
+    def test_a_line_of_progress_does_not_bury_a_question(self):
+        terminal = Terminal()
+
+        def answer_slowly(_prompt):
+            other_login = threading.Thread(target=terminal.remark, args=["during"])
+            other_login.start()
+            other_login.join()
+            return "secret"
+
+        with mock.patch("getpass.getpass", answer_slowly), mock.patch("deployment.ssh.terminal.say") as say:
+            terminal.ask("Password: ")
+            terminal.remark("after")
+        self.assertEqual(say.call_args_list, [mock.call("after")])
 
 
 unittest.main()

@@ -51,7 +51,7 @@ def log_in(entries: list[Entry], ssh: Ssh) -> tuple[list[Server], dict[str, Lost
     lost = {}
 
     def attempt(entry: Entry) -> Server | None:
-        notice = threading.Timer(SILENCE_SECS, say, [f"{entry.name}: still trying to log in"])
+        notice = threading.Timer(SILENCE_SECS, ssh.terminal.remark, [f"{entry.name}: still trying to log in"])
         notice.daemon = True
         try:
             with LOGINS:

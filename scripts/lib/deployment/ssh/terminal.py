@@ -14,7 +14,7 @@ import tempfile
 import threading
 import time
 
-from .. import ROOT, printable
+from .. import ROOT, printable, say
 
 # The prompts whose answers can be used again (OpenSSH's sshconnect2.c). Any other may ask for a one-time code.
 LASTING_SECRETS = ("Enter passphrase for key", "'s password:")
@@ -55,6 +55,14 @@ class Terminal:
             finally:
                 self.answered_at = time.monotonic()
                 self.is_waiting = False
+
+    def remark(self, text: str) -> None:
+        """Prints a line of progress, unless it would bury a question that waits for its answer."""
+        if self.asking.acquire(blocking=False):
+            try:
+                say(text)
+            finally:
+                self.asking.release()
 
     def has_asked_since(self, moment: float) -> bool:
         return self.is_waiting or self.answered_at > moment
