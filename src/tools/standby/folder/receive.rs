@@ -21,8 +21,9 @@ use crate::tools::standby::disk::{self, MakeRoom};
 
 /// rsync's exit code if a file was deleted on the primary during the run.
 const VANISHED: i32 = 24;
-/// How often the free space is checked while rsync runs.
-const ROOM_POLL: Duration = Duration::from_millis(30);
+/// How often the free space is checked while rsync runs. A local copy into the page cache writes gigabytes a second, and
+/// must not use up the disk's reserve between two checks.
+const ROOM_POLL: Duration = Duration::from_millis(4);
 
 /// One run of rsync that updates a standby's folder.
 pub struct FolderTransfer<'a> {
