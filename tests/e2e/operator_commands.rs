@@ -192,7 +192,7 @@ fn why_sync_and_test_handler_show_the_input_without_secrets() {
     let address = &why["apps"][0]["addresses"][0];
     assert_eq!((&address["address"], &address["publish"]), (&json!("192.0.2.1"), &json!(true)), "{why}");
     let shown = done(&node.run(&["why"]));
-    assert!(shown.contains("192.0.2.1") && shown.contains("dns, runs on n1"), "{shown}");
+    assert!(shown.contains("192.0.2.1") && shown.contains("dns, runner n1"), "{shown}");
     assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
     web.set_up(false);
     wait_for("min_up to apply", SOON, || done(&node.run(&["why", "web"])).contains("nothing is removed"));

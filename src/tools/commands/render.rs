@@ -63,7 +63,7 @@ fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
 fn why_job(out: &mut String, job: &WhyJob) {
     let mut text = job.handler.clone();
     if let Some(runner) = &job.runner {
-        text += &format!(", runs on {runner}");
+        text += &format!(", runner {runner}");
     }
     text += &format!(", {}", phase_text(&job.phase));
     if let Some(waits) = &job.waits {
@@ -206,7 +206,7 @@ mod tests {
             "safety    this node may make changes",
             "\nweb\n  site    degraded\n",
             "\n  safety",
-            "handler   dns, runs on fra1, debouncing",
+            "handler   dns, runner fra1, debouncing",
             "www: removed A 192.0.2.1",
         ] {
             let found = text.contains(part) || text.contains(&part.replacen("   ", " ", 1));
