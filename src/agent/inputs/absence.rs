@@ -19,8 +19,12 @@ impl Agent {
         }
     }
 
-    /// Records that other nodes had listed this node as failed, and that it had to correct them. It may have been away.
+    /// Records that other nodes had listed this node as failed, and that it had to correct them. It may have been away,
+    /// unless its own pings have been answered all the time.
     pub(crate) fn note_refutation(&mut self, now: Instant) {
+        if self.membership.has_steady_contact(now) {
+            return;
+        }
         for own in &mut self.apps {
             own.site_version.handle_refutation(now);
         }

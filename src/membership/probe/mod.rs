@@ -8,7 +8,9 @@
 //! - `pings`: answers the pings of others, and finds the ping to which an answer belongs
 //! - `relay`: pings that one member sends for another
 //! - `evidence`: what the probes show about this node itself
+//! - `contact`: whether answers have arrived without a break
 
+mod contact;
 mod evidence;
 mod pings;
 mod relay;
@@ -22,6 +24,7 @@ use super::link::ProbeReply;
 use super::{Membership, State};
 use crate::rng::Rng;
 use crate::time::Instant;
+use contact::Contact;
 pub use evidence::Evidence;
 use relay::RelayedPing;
 pub(super) use relay::{PickedRelay, sends_nacks};
@@ -38,6 +41,7 @@ pub(super) const EARLY: u32 = 10;
 pub(super) struct Prober {
     /// This node's health score. The worse it is, the longer a probe waits for its answer.
     pub awareness: Awareness,
+    contact: Contact,
     pub next_round: Instant,
     /// Rounds begun since the start.
     pub rounds: u64,
@@ -81,6 +85,11 @@ impl Prober {
 }
 
 impl Membership {
+    /// Whether this node's pings have been answered without a break for the last minute.
+    pub fn has_steady_contact(&self, now: Instant) -> bool {
+        self.prober.contact.is_steady(now, self.config.timing.probe_interval)
+    }
+
     /// Advances the running probe, and starts the next round if it is due.
     pub(super) fn probe_when_due(&mut self, now: Instant) {
         self.advance_probe(now);

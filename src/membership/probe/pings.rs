@@ -31,6 +31,7 @@ impl Membership {
 
     /// Matches an ack with its ping by sequence number alone, as memberlist does. Late acks are ignored.
     pub(in crate::membership) fn handle_ack(&mut self, now: Instant, ack: Ack<'_>) {
+        self.prober.contact.handle_answer(now, self.config.timing.probe_interval);
         let seq = ack.seq;
         if let Some(probe) = self.prober.probe.take_if(|probe| probe.is_answered_by(seq)) {
             return self.probe_answered(now, probe, ack);
@@ -59,6 +60,7 @@ impl Membership {
 
     /// Gives a nack to the probe, the watch or the operator's ping that it belongs to.
     pub(in crate::membership) fn handle_nack(&mut self, now: Instant, seq: u32) {
+        self.prober.contact.handle_answer(now, self.config.timing.probe_interval);
         if let Some(probe) = &mut self.prober.probe
             && probe.handle_nack(seq, now + self.config.timing.probe_timeout)
         {
