@@ -82,6 +82,12 @@ pub fn mark(
     policy: &AppPolicy,
     decision: &Decision,
 ) -> Mark {
+    // A visitor who has arrived needs no reachable address, and another server would refuse his writes.
+    let is_only_unreachable =
+        server.verdict() == Verdict::Unreachable && server.is_up() && !checks.has_just_failed;
+    if is_primary(server) && is_only_unreachable {
+        return Mark::In;
+    }
     // The application here should get no visitors. A failing primary still accepts what others pass on, because only it
     // can take the writes.
     if is_out(server) {
