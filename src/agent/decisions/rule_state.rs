@@ -172,6 +172,7 @@ impl NodeRules {
                 healthy_peers,
                 request: None,
                 needs_reply: false,
+                ignores_text: false,
                 every,
             }
         };

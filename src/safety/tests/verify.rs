@@ -21,6 +21,7 @@ fn wanted(node: &str, since: u64, addrs: u8) -> WantedProbe {
         healthy_peers: vec![].into(),
         request: None,
         needs_reply: false,
+        ignores_text: false,
         every: VERIFY_EVERY,
     }
 }
@@ -213,6 +214,7 @@ fn a_witness_answer_ages_and_a_shorter_interval_counts_from_the_last_probe() {
             healthy_peers: vec![].into(),
             request: None,
             needs_reply: false,
+            ignores_text: false,
             every: Duration::from_secs(every),
         }
     };
@@ -271,6 +273,7 @@ fn a_witness_that_could_not_be_asked_is_not_silent() {
             healthy_peers: vec![].into(),
             request: None,
             needs_reply: false,
+            ignores_text: false,
             every,
         }],
     );
@@ -343,6 +346,18 @@ fn a_failed_node_serves_only_if_it_answers_like_a_healthy_one() {
         assert!(is_over, "{its:?} {live:?}");
         assert_eq!(probes.last(&key("b")).map(|last| last.answered), Some(serves), "{its:?} {live:?}");
     }
+}
+
+#[test]
+fn a_page_without_the_text_needs_no_comparison_while_the_checks_ignore_the_text() {
+    let mut probes = EndpointProbes::default();
+    let healthy_peers = wanted("c", 0, 2).targets;
+    probes.want(at(0), vec![WantedProbe { healthy_peers, ignores_text: true, ..wanted("b", 0, 1) }]);
+    let id = steps(&mut probes).0[0];
+
+    assert!(probes.handle_result(at(1), id, &Outcome::Mismatch("http 200".into(), Default::default())));
+    assert_eq!(probes.last(&key("b")).map(|last| last.answered), Some(true));
+    assert!(probes.lacked_text(&key("b")));
 }
 
 #[test]

@@ -12,6 +12,8 @@ use crate::check::attempt::Outcome;
 /// The answers that one probe has got: first those of the probed node, and then those of healthy servers.
 #[derive(Default)]
 pub(super) struct Comparison {
+    /// A page without the expected text counts as serving.
+    ignores_text: bool,
     /// The probed node's answers that the app's check would reject.
     unexpected: Vec<Outcome>,
     /// One of the probed node's addresses has given the expected answer.
@@ -29,6 +31,10 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
+    pub(super) fn new(ignores_text: bool) -> Self {
+        Self { ignores_text, ..Self::default() }
+    }
+
     /// Takes the outcome of a connection. Returns true as soon as the probed node is known to serve.
     pub(super) fn handle(&mut self, outcome: &Outcome) -> bool {
         match outcome {
@@ -38,7 +44,8 @@ impl Comparison {
             // come with it, such as when the certificate expires, may differ for each.
             Outcome::Mismatch(text, _) => {
                 self.lacks_text |= self.is_asking_node();
-                self.handle(&Outcome::Wrong(text.clone()))
+                let is_enough = self.ignores_text && self.is_asking_node();
+                is_enough || self.handle(&Outcome::Wrong(text.clone()))
             }
             _ if self.is_asking_node() => self.handle_node_answer(outcome),
             _ => self.handle_peer_answer(outcome),
