@@ -538,6 +538,12 @@ fn another_node_takes_over_from_a_handler_that_hangs() {
     story(8_253_638, Recipe { has_old_nodes: true, ..Recipe::draw(8_253_638) });
 }
 
+/// The DNS handler of two apps hangs on two nodes, and four runners die one after another.
+#[test]
+fn hanging_handlers_and_dying_runners_delay_a_removal_by_under_90_s() {
+    story(53_000_172, with_a_reserve(53_000_172));
+}
+
 /// The same seed gives the same history.
 #[test]
 fn a_seed_repeats_its_run_exactly() {

@@ -121,6 +121,13 @@ impl Handler {
                 };
                 job.state.last = Some(last);
                 job.handle_exit(now, &self.config, result, out);
+
+                // The next job would probably hang too, and all other nodes would have to wait for it.
+                if child.has_timed_out() && self.config.mode == Mode::Sync && self.config.place.is_one() {
+                    for job in jobs {
+                        job.state.stand_back(now, &self.config, out);
+                    }
+                }
             }
             ModeState::Events(queue) => {
                 queue.state.last = Some(last);

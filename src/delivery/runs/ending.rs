@@ -19,10 +19,6 @@ impl RunState {
         self.last_failure = self.last.as_deref().map(LastRun::last_line).unwrap_or_default().into();
         let was_paused = self.retry.is_paused(now) && self.retry.failures >= FAILURES_MAX;
         self.retry.failed(now, result, &mut out.rng);
-        let has_timed_out = self.last.as_ref().is_some_and(|last| now.since(last.started) >= config.timeout);
-        if has_timed_out && config.mode == Mode::Sync && config.place.is_one() {
-            self.retry.handle_timeout(now);
-        }
         // Even a run that counts as failed may have asked for a wait. An `event` handler gets that wait, because a chat
         // service may ban a sender that retries too soon. A DNS handler does not need it, because it keeps track of its
         // provider's limits itself.
@@ -39,6 +35,15 @@ impl RunState {
             out.report(config, app, ReportKind::Paused { until: None });
         } else if config.place.is_one() && !was_paused && self.retry.is_paused(now) {
             out.report(config, app, ReportKind::Paused { until: self.retry.paused_until });
+        }
+    }
+
+    /// Lets the other nodes go first for a while, because a run of the handler has timed out here.
+    pub fn stand_back(&mut self, now: Instant, config: &Config, out: &mut Outbox) {
+        let was_paused = self.retry.is_paused(now);
+        self.retry.handle_timeout(now);
+        if !was_paused {
+            out.report(config, self.app.as_deref(), ReportKind::Paused { until: self.retry.paused_until });
         }
     }
 

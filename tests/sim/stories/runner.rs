@@ -351,3 +351,20 @@ fn another_node_runs_at_once_after_a_timeout() {
         is_right(&mut world, PATIENCE, "another node has removed the address");
     });
 }
+
+/// Goal: the other apps of that handler do not each wait for a timeout of their own.
+#[test]
+fn a_timeout_passes_all_jobs_of_the_handler_on() {
+    for_seeds(5, |seed| {
+        let mut world = World::new(seed).nodes(3).app("web").app("mail").app("shop").settled();
+        world.run_for(mins(3));
+        let runner = runner(&world);
+        world.node_mut(&runner).behaviour = Behaviour::Hang;
+        world.crash(&others(&world, &runner)[0], Down::Machine);
+        world.expect_within(DOWN_WITHIN, "the run begins", |world| !world.node(&runner).runs.is_empty());
+
+        let since = world.now;
+        is_right(&mut world, PATIENCE + secs(30), "another node has removed the address for all apps");
+        assert!(world.outside.starts_since(since + secs(1)).all(|start| start.by != runner));
+    });
+}
