@@ -102,11 +102,9 @@ impl Schedule {
         if is_hurried && !self.is_hurried && !self.streak.is_changing() {
             let rested_at = self.last.as_ref().map_or(now, |(at, _)| *at + self.config.fastinter);
             self.run_by(rested_at.max(now));
-            // A run may be waiting beyond its `timeout` for a late answer. End that wait if the app has given no right
-            // answer lately.
-            if !self.score.still_answers(now) {
-                self.end_patience(now);
-            }
+            // A run may be waiting beyond its `timeout` for a late answer. That wait ends as soon as the app has given
+            // no right answer lately.
+            self.end_patience(self.score.answers_until().map_or(now, |until| until.max(now)));
         }
         self.is_hurried = is_hurried;
     }

@@ -3,7 +3,7 @@
 //! as a failure, but a slow server may stay in DNS if the site needs it.
 //!
 //! For example, with the defaults a run waits 5 s, and 10 s after a timeout. Once the check is down, it waits up to 60 s if
-//! the server is *in demand*, which means that a late answer would keep it in DNS.
+//! the server is *in demand*, which means that a late answer would keep it in DNS, or bring a new server in.
 //!
 //! `silence_max` is the time for which an app may give no right answer and still count as busy rather than broken. It
 //! is 60 s by default.
@@ -31,7 +31,7 @@ pub(super) struct Patience {
     pub(super) has_timed_out: bool,
     /// When the current series of timeouts probably began. A pass, an error response or a closed port ends it.
     hanging_since: Option<Instant>,
-    /// Since when a late answer would keep this server in DNS.
+    /// Since when the server has been in demand.
     in_demand_since: Option<Instant>,
 }
 
@@ -97,7 +97,7 @@ impl Patience {
 }
 
 impl Schedule {
-    /// Sets whether a late answer would keep this server in DNS, and remembers since when.
+    /// Sets whether the server is in demand, and remembers since when.
     pub(in crate::check) fn set_in_demand(&mut self, now: Instant, is_in_demand: bool) {
         if !is_in_demand {
             self.patience.in_demand_since = None;
@@ -106,10 +106,10 @@ impl Schedule {
         }
     }
 
-    /// Lets the current run wait no longer than its `timeout`.
-    pub fn end_patience(&mut self, now: Instant) {
+    /// Ends the current run's wait for a late answer at `time`. The run still gets its full `timeout`.
+    pub fn end_patience(&mut self, time: Instant) {
         if let RunPhase::Running { due_at, give_up_at, .. } = &mut self.phase {
-            *give_up_at = (*due_at + self.config.timeout).max(now).min(*give_up_at);
+            *give_up_at = (*due_at + self.config.timeout).max(time).min(*give_up_at);
         }
     }
 }

@@ -211,3 +211,17 @@ fn a_needed_app_that_is_slow_after_another_fault_is_found_within_two_minutes() {
         assert!(server.time_until(secs(120), |app| app.findings().is_slow).is_some(), "{:?}", server.failure);
     }
 }
+
+#[test]
+fn a_sign_of_recovery_ends_the_wait_for_a_lost_request_once_the_app_counts_as_broken() {
+    let mut server = Server::new(1, |_| ());
+    server.app.set_in_demand(server.now, true);
+    server.delay = DAY;
+    server.time_until(DAY, is_down);
+    server.run_for(secs(15));
+
+    // The last right answer came 50 s ago, and the run that is waiting could take 50 s more.
+    server.delay = secs(0);
+    server.app.set_hurried(server.now, true);
+    assert!(server.time_until(secs(15), |app| app.checks().any(|check| check.passes() > 0)).is_some());
+}

@@ -53,7 +53,7 @@ impl LastOutage {
 pub struct OutageSigns {
     /// Another server has just failed a check, or has just gone down with wrong answers.
     pub begins_to_fail: bool,
-    /// Another server counts as down, but its checks pass again.
+    /// Another server's checks pass again, while it still counts as down or as strained.
     pub recovers: bool,
     /// Another server recovers, or may do so soon, because it fails although its port is open.
     pub may_recover: bool,
@@ -65,7 +65,7 @@ impl OutageSigns {
         for other in servers.iter().filter(|server| *server.node != *me) {
             signs.begins_to_fail |=
                 (other.is_good() && other.report.latest == Some(Latest::JustFailed)) || is_just_down(other);
-            signs.recovers |= other.is_recovering();
+            signs.recovers |= other.is_recovering() || other.report.latest == Some(Latest::Well);
             signs.may_recover |= other.is_recovering() || fails_at_open_port(other);
         }
         signs

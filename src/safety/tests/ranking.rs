@@ -321,6 +321,8 @@ fn a_server_checks_sooner_while_another_changes_to_the_opposite_state() {
         ("up l=pending", true, false),
         ("down q=failing l=just-down", true, false),
         ("down q=failing l=passing", false, true),
+        ("up q=strained l=well", false, true),
+        ("up q=strained l=failing", false, false),
         ("down q=failing", false, false),
         ("up l=pending dead", false, false),
     ] {
