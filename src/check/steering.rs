@@ -15,8 +15,8 @@ use crate::time::Instant;
 const LATENESS_MAX: Duration = Duration::from_millis(100);
 
 impl App {
-    /// Sets whether a late answer would keep the server in DNS. If so, the checks may wait longer than `timeout` for
-    /// one.
+    /// Sets whether a late answer would keep the server in DNS, or bring a new server in. If so, the checks may wait
+    /// longer than `timeout` for one.
     pub fn set_in_demand(&mut self, now: Instant, is_in_demand: bool) {
         for check in &mut self.checks {
             check.schedule.set_in_demand(now, is_in_demand);

@@ -12,7 +12,7 @@ use crate::agent::{Agent, OwnApp};
 use crate::check::AppState;
 use crate::check::version::Reading;
 use crate::delivery::{Delivery, EventKind};
-use crate::membership::Membership;
+use crate::membership::{Member, Membership};
 use crate::safety::copies::{self, CopyFacts, CopyState, Peer, Version};
 use crate::safety::ranking::tags::{HeldOut, has_reported_missing_text};
 use crate::tags::Name;
@@ -137,6 +137,17 @@ pub fn report(now: Instant, me: &str, own: &mut OwnApp, delivery: &mut Delivery)
     }
     own.logged_copy_alarm = kind.is_alarm();
     Some(event_text::of_own_app(now, kind, own.name(), &text))
+}
+
+/// Whether a new server is kept out as an old copy, while this server's announced version may be out of date. A server
+/// reads its version only after a right answer to its check.
+pub fn is_version_awaited(membership: &Membership, own: &OwnApp) -> bool {
+    let is_waiting = |member: &Member| {
+        member.state.is_running()
+            && member.tags().has(Name::Newcomer)
+            && copies::is_kept_out(member, own.name())
+    };
+    own.checks.state() == AppState::Down && membership.members().any(is_waiting)
 }
 
 /// Whether no other running server of the app has the text that its checks look for.

@@ -36,6 +36,8 @@ pub struct Situation {
     pub need: Need,
     /// Whether other servers are beginning to fail, or to recover.
     pub outage: OutageSigns,
+    /// A new server stays out of DNS until another one shows the same version of the site, and this one may have it.
+    pub is_version_awaited: bool,
     /// The safety rules for the whole node, such as the quorum, let it act. If they do not, it may be cut off while the
     /// other servers are well.
     pub may_act: bool,
@@ -86,8 +88,9 @@ impl Standing {
             // The server is kept in, so its failures must not lengthen a later hold.
             app.forget_flaps();
         }
-        // If the site needs this server, its checks wait longer for a late answer.
-        app.set_in_demand(now, self.despite_failures.is_in() || self.situation.need.is_high());
+        // If the site needs this server or its version, its checks wait longer for a late answer.
+        let is_needed = self.despite_failures.is_in() || self.situation.need.is_high();
+        app.set_in_demand(now, is_needed || self.situation.is_version_awaited);
         // If another server begins to fail or to recover, the checks run more often.
         app.set_hurried(now, self.situation.outage.hurries(app.findings().state));
     }
