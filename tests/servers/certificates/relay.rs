@@ -45,7 +45,7 @@ fn asks_each_peer_once(web: Web) {
     // Another server has named /etc as its folder. nginx leaves the request to the site, which redirects.
     let answer = get("passwd");
     assert!(answer.ends_with(if web == Web::Nginx { " 301" } else { " 404" }), "{answer}");
-    assert!(each_once.ends_with(&take_requests()), "Caddy skips a peer that has just failed");
+    assert_eq!(take_requests(), each_once, "a peer that has just failed is asked again");
 
     server
         .run("mkdir -p /srv/acme/.well-known/acme-challenge; cd /srv/acme/.well-known/*/; printf here >near");
