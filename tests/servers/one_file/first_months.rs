@@ -66,6 +66,7 @@ fn a_forgotten_server_shows_and_an_old_folder_undoes_nothing() {
     fra1.run("cd; grep 99h picored-current/picored.json && rm -r picored-current && picored install --yes --go-back picored-setup");
 
     // No tag shows a secret, so the other server is named in any case.
+    fra1.run("cd ~/picored-setup; mkdir par1; cp dns.env par1");
     let said = fra1.run(&format!("echo A=1 >>~/picored-setup/dns.env; {from_folder}"));
     assert!(said.contains("install the same change on par1"), "{said}");
     fra1.run("echo B=2 >>/etc/picored/dns.env; echo mine >~/picored-setup/shop.env");

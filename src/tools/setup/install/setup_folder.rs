@@ -15,6 +15,7 @@ use super::pool_member;
 use super::shell::Shell;
 use super::terminal::say;
 use super::wanted::Wanted;
+use crate::config::Server;
 use crate::driver::disk::files;
 use crate::tools::host::file::Files;
 use crate::tools::setup::facts::CONFIG;
@@ -100,7 +101,7 @@ pub fn export(shell: &mut Shell, wanted: &Wanted) -> Result<&'static str, String
         }
         write_to(EXPORT, &contents)?;
     }
-    remember(shell, EXPORT.as_ref(), &contents);
+    remember(shell, EXPORT.as_ref(), &contents, &wanted.config.servers);
     say(&format!(
         "The folder {EXPORT} has this server's file and secrets. Delete it once all servers have them."
     ));
@@ -123,13 +124,18 @@ fn refuse_to_lose_an_edit(contents: &Files) -> Result<(), String> {
     Ok(())
 }
 
-/// Records the copies of the `installed` files in `folder`, so that `uninstall --purge` deletes them. It does nothing
-/// unless the folder has one of picored's own names.
-pub fn remember(shell: &mut Shell, folder: &Path, installed: &Files) {
+/// Records the copies of the `installed` files in `folder` and in its subfolders for the `servers`, so that
+/// `uninstall --purge` deletes them. It does nothing unless the folder has one of picored's own names.
+pub fn remember(shell: &mut Shell, folder: &Path, installed: &Files, servers: &[Server]) {
     let Ok(folder) = std::path::absolute(folder) else { return };
     if folder.ends_with(FOLDER) || folder.ends_with(EXPORT) {
         let mut all = remembered();
         all.extend(installed.keys().map(|path| copy_of(path, &folder)));
+        for server in servers {
+            let copies = installed.keys().map(|path| copy_of(path, &folder.join(&*server.name)));
+            all.extend(copies.filter(|copy| copy.is_file()));
+        }
+
         let lines = Vec::from_iter(all.iter().map(|path| path.to_string_lossy()));
         // The shell function `mark` stores the list in the file that `remembered` reads.
         let _ = shell.call(&["mark", "copies", &lines.join("\n")]);

@@ -61,7 +61,12 @@ impl Install<'_> {
         let replaced = self.server.facts.settings();
         History::read().record(&mut self.server.shell, &replaced, &self.wanted);
         if let Some(folder) = self.wanted.source.parent() {
-            setup_folder::remember(&mut self.server.shell, folder, &self.wanted.files);
+            setup_folder::remember(
+                &mut self.server.shell,
+                folder,
+                &self.wanted.files,
+                &self.wanted.config.servers,
+            );
         }
     }
 
