@@ -28,6 +28,10 @@ impl Standing {
         if checks.state == AppState::Down && now.since(self.used_at) > config.calm_time() {
             return Demand::Void;
         }
+        // Nor is load the cause if a server without visitors answers, but without the expected text.
+        if checks.is_mismatch && self.is_out_of_dns() && !self.despite_failures.is_in() {
+            return Demand::Void;
+        }
         // No check has recently failed at an open port.
         if !checks.has_trouble {
             return self.demand_without_failures();
