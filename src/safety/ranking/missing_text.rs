@@ -30,10 +30,11 @@ impl Ranking<'_> {
         let has_begun = lacking().any(|server| server.verdict().rank() < Rank::Mismatch);
         // Whether a server that does not lack the text stands in the way of the mode. One that works always does, if
         // visitors can get to it. One that only may serve keeps the mode from beginning, but does not end it. That is a
-        // server without a result yet (`Unknown`), or a published one that the operator has taken out (`Excluded`).
+        // server without a result yet (`Unknown`) whose last check has not failed, or a published one that the operator
+        // has taken out (`Excluded`).
         let is_better = |server: &Instance| match server.verdict().rank() {
             Rank::Well | Rank::Impaired => site.has(server) && !self.is_out_on_suspicion(site, server),
-            Rank::Unknown => !has_begun,
+            Rank::Unknown => !has_begun && !server.fails_to_start(),
             Rank::Excluded => !has_begun && self.has_in_dns(server) && server.may_serve_though_excluded(),
             Rank::Mismatch | Rank::Failing | Rank::Dead => false,
         };
