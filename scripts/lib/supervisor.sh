@@ -78,7 +78,7 @@ remove_service() {
 # Removes the drop-ins that install and deploy write for systemd. The operator's own drop-ins are kept.
 remove_drop_ins() {
     drop_ins=/etc/systemd/system/picored.service.d
-    rm -f $drop_ins/refuse.conf $drop_ins/copy.conf $drop_ins/containers.conf
+    rm -f $drop_ins/refuse.conf $drop_ins/copy.conf $drop_ins/containers.conf $drop_ins/hand-over.conf
     rmdir $drop_ins 2>/dev/null || true
     [ ! -d /run/systemd/system ] || systemctl daemon-reload || true
 }

@@ -91,7 +91,11 @@ names! {
     pub enum UpkeepJob {
         /// Reads an `AddressQuestion`, and prints this server's new address, if it has one.
         Locate = "locate",
-        /// Updates picored's files for the web server, and prints a `WebFilesState`.
+        /// Updates the web server's marks about the other servers, and prints an `UpkeepResult`.
+        Peers = "peers",
+        /// Ends the leases among those marks. It outlives the daemon.
+        Release = "release",
+        /// Updates picored's files for the web server, and prints an `UpkeepResult`.
         WebFiles = "web-files",
     }
 }

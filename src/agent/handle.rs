@@ -174,6 +174,7 @@ impl Agent {
             self.renewals.handle_test(output);
             self.web_files.handle_test(ProofMessage(output).wants_updates());
         }
+        self.web_files.look_at_peers();
         self.needs_pass = true;
         self.after_frequent_input(now);
     }
@@ -183,7 +184,8 @@ impl Agent {
         self.before_input(now);
         match job {
             UpkeepJob::Locate => self.handle_address_search(now, result),
-            UpkeepJob::WebFiles => self.handle_web_files(now, result),
+            UpkeepJob::Peers | UpkeepJob::WebFiles => self.handle_web_files(now, job, result),
+            UpkeepJob::Release => {}
         }
         self.needs_pass = true;
         self.after_input(now);

@@ -30,6 +30,11 @@ impl Server {
         Self::of(entry.name, entry.gossip, entry.host, agent)
     }
 
+    /// Whether the file has this server and all its addresses.
+    pub fn is_fixed(&self) -> bool {
+        self.is_listed && self.host.is_none()
+    }
+
     /// Describes this server, which is an unlisted member of a pool.
     pub(super) fn of_pool_member(config: &Config) -> Self {
         let Config { agent, advertise, host, .. } = config;

@@ -80,14 +80,32 @@ pub fn complete(config: &mut Config, members: &[Member], look_up: &dyn Fn(&str) 
     }
 }
 
-/// The addresses that the members are known to have now.
-pub fn present_addresses(members: &[Member]) -> BTreeSet<IpAddr> {
+/// The addresses of `server` that its running `member` has too.
+pub fn proved_addresses(server: &Server, member: &Member) -> Vec<IpAddr> {
+    if server.is_absent || !is_running(member) || has_lost_address(member) {
+        return Vec::new();
+    }
+    let claimed = addresses_of_all([member]);
+    all_addresses(server).filter(|addr| claimed.contains(addr)).collect()
+}
+
+/// The addresses that these members have, or had last.
+pub fn addresses_of_all<'a>(members: impl IntoIterator<Item = &'a Member>) -> BTreeSet<IpAddr> {
     let mut addresses = BTreeSet::new();
-    for member in members.iter().filter(|member| is_present(member)) {
+    for member in members {
         addresses.extend(all_addresses(&as_server(member)));
-        addresses.extend(changing_address(member));
+        addresses.extend(changing_address(member).into_iter().chain(gossip_address(member)));
     }
     addresses
+}
+
+/// The addresses of the members that are alive, and not suspected.
+pub fn addresses_of_alive(members: &[Member]) -> BTreeSet<IpAddr> {
+    addresses_of_all(members.iter().filter(|member| member.state == State::Alive))
+}
+
+pub fn has_running_peer(members: &[Member]) -> bool {
+    members.iter().any(|member| !member.is_self && is_running(member))
 }
 
 /// The addresses of a server: those of its apps, and its general ones.
@@ -97,13 +115,20 @@ pub fn all_addresses(server: &Server) -> impl Iterator<Item = IpAddr> {
 
 /// Whether the member is known to have its addresses now.
 fn is_present(member: &Member) -> bool {
-    let is_running = member.state == State::Alive || member.state == State::Suspect;
-    // A server that has lost its address goes on running, and its packets may still reach the others.
-    let has_lost_address =
-        member.apps.iter().any(|app| has_reported_lost_address(&app.name, |name| tag(member, name)));
     // A server whose certificate has expired is not admitted until the relay has let it renew, so an ack is proof enough.
     let has_acked_there = member.has_acked && gossip_address(member) == changing_address(member);
-    is_running && !has_lost_address && (tag(member, Name::Newcomer).is_none() || has_acked_there)
+    is_running(member)
+        && !has_lost_address(member)
+        && (tag(member, Name::Newcomer).is_none() || has_acked_there)
+}
+
+fn is_running(member: &Member) -> bool {
+    member.state == State::Alive || member.state == State::Suspect
+}
+
+/// A server that has lost its address goes on running, and its packets may still reach the others.
+fn has_lost_address(member: &Member) -> bool {
+    member.apps.iter().any(|app| has_reported_lost_address(&app.name, |name| tag(member, name)))
 }
 
 /// The address for which the member's host name stands. A member that still has an older file publishes a fixed one.

@@ -111,18 +111,18 @@ fn without_changes_and_back_to_0_8() {
 }
 
 #[test]
-fn runner_first_from_0_9() {
-    runner_first("0.9", "An upgrade from 0.9 while web servers fail, the runner first");
+fn runner_first_from_0_10() {
+    runner_first("0.10", "An upgrade from 0.10 while web servers fail, the runner first");
 }
 
 #[test]
-fn runner_last_from_0_9() {
-    runner_last("0.9", "An upgrade from 0.9 while web servers fail, the runner last");
+fn runner_last_from_0_10() {
+    runner_last("0.10", "An upgrade from 0.10 while web servers fail, the runner last");
 }
 
 #[test]
-fn without_changes_and_back_to_0_9() {
-    without_changes_and_back("0.9", "An upgrade from 0.9 without failures, then a downgrade");
+fn without_changes_and_back_to_0_10() {
+    without_changes_and_back("0.10", "An upgrade from 0.10 without failures, then a downgrade");
 }
 
 fn runner_first(version: &'static str, what: &'static str) {

@@ -22,7 +22,7 @@ APPLICATION_PORT = 8080
 # nginx has the same application at this port, without picored's line.
 PLAIN_PORT = 8000
 NGINX_CONF = f"""pid /run/nginx.pid;
-error_log /var/log/nginx/error.log;
+error_log /var/log/nginx/error.log notice;
 events {{ }}
 http {{
     access_log off;
@@ -102,6 +102,8 @@ class Server:
     def __init__(self, network: Network, place: int) -> None:
         self.network, self.place, self.address = network, place, network.wire.address(place)
         self.application: socket.socket | None = None
+        # The reloads of nginx by this server's own `install` and `uninstall`.
+        self.own_reloads = 0
         # What `install` and `uninstall` have printed.
         self.screen = network.folder / f"screen-{place}"
 
@@ -125,10 +127,13 @@ class Server:
 
     def install(self) -> bool:
         """Agrees to picored's line, if that is asked, and to going live."""
-        return self._converse("./picored install", b"y\ny\n")
+        return self._set_up("./picored install")
 
     def uninstall(self) -> bool:
-        return self._converse("picored uninstall --leave", b"y\ny\n")
+        return self._set_up("picored uninstall --leave")
+
+    def unasked_reloads(self) -> int:
+        return self._reloads() - self.own_reloads
 
     def fail(self, fault: Fault) -> None:
         if fault in (Fault.POWER, Fault.LINE):
@@ -154,6 +159,15 @@ class Server:
     def log(self) -> str:
         paths = [self.root / "var/log" / name for name in ("picored.log.1", "picored.log")]
         return "".join(path.read_text(errors="replace") for path in paths if path.exists())
+
+    def _set_up(self, command: str) -> bool:
+        before = self._reloads()
+        has_succeeded = self._converse(command, b"y\ny\n")
+        self.own_reloads += self._reloads() - before
+        return has_succeeded
+
+    def _reloads(self) -> int:
+        return (self.root / "var/log/nginx/error.log").read_text(errors="replace").count(": reconfiguring")
 
     def _wait_until_up(self) -> tuple[int, int]:
         """Returns the machine's first process, and the `cat` that keeps it running."""

@@ -234,7 +234,6 @@ class Website:
         plan = {
             "node": f"n{i}",
             "marks": str(marks),
-            "has_real_tests": True,
             "peers": others,
             "sites": [site | roles | {"peers": list(range(len(others)))}],
             "nginx": {"trusted": [], "address_headers": ["x-real-ip"], "body_max": 1 << 20, "pages": {}, "resets": []},
@@ -244,6 +243,7 @@ class Website:
             "plan": plan,
             "answer": "picored-" + f"n{i}".encode().hex(),
             "servers": self.addresses,
+            "fixed_senders": [other["addr"] for other in others],
             "local": "127.0.0.1",
             "trust": {"private": pathlib.Path(self.internet.ca).read_text(), "bundle": ""},
             "sources": [],

@@ -28,12 +28,12 @@ fn read(folder: &Folder) -> Value {
 
 #[test]
 fn an_unedited_file_of_this_or_the_last_version_takes_other_servers() {
-    takes_other_servers([Some(PROGRAM.into()), support::released("0.9")]);
+    takes_other_servers([Some(PROGRAM.into()), support::released("0.10")]);
 }
 
 #[test]
 fn an_unedited_file_of_older_versions_takes_other_servers() {
-    takes_other_servers(["0.3", "0.5", "0.6", "0.7", "0.8"].map(support::released));
+    takes_other_servers(["0.3", "0.5", "0.6", "0.7", "0.8", "0.9"].map(support::released));
 }
 
 fn takes_other_servers<const N: usize>(programs: [Option<std::path::PathBuf>; N]) {

@@ -29,23 +29,9 @@ impl Night {
     }
 }
 
-struct Home {
-    pair: Pair,
-    /// The line's addresses so far. The stranger has all but the last.
-    addresses: Vec<String>,
-    has_fra1_failed: bool,
-}
-
-#[test]
-fn a_pair_lives_through_two_changes() {
-    live_through(&[Night::Ordinary, Night::PeerIsDown]);
-}
-
-#[test]
-#[ignore = "make test-long"]
-fn a_pair_lives_through_ten_changes() {
+const TEN_NIGHTS: [Night; 10] = {
     use Night::*;
-    live_through(&[
+    [
         Ordinary,
         Ordinary,
         Ordinary,
@@ -56,12 +42,41 @@ fn a_pair_lives_through_ten_changes() {
         PeerDies,
         Ordinary,
         PeerIsDown,
-    ]);
+    ]
+};
+
+struct Home {
+    pair: Pair,
+    /// The line's addresses so far. The stranger has all but the last.
+    addresses: Vec<String>,
+    has_fra1_failed: bool,
+}
+
+#[test]
+fn a_pair_lives_through_two_changes() {
+    live_through(Web::Nginx, &[Night::Ordinary, Night::PeerIsDown]);
+}
+
+#[test]
+fn a_pair_with_caddy_lives_through_a_change() {
+    live_through(Web::Caddy, &[Night::Ordinary]);
+}
+
+#[test]
+#[ignore = "make test-long"]
+fn a_pair_lives_through_ten_changes_with_nginx() {
+    live_through(Web::Nginx, &TEN_NIGHTS);
+}
+
+#[test]
+#[ignore = "make test-long"]
+fn a_pair_lives_through_ten_changes_with_caddy() {
+    live_through(Web::Caddy, &TEN_NIGHTS);
 }
 
 #[test]
 fn a_server_that_has_moved_with_an_invalid_certificate_can_renew_it() {
-    let Some(mut home) = Home::new() else { return };
+    let Some(mut home) = Home::new(Web::Nginx) else { return };
     home.pair.at("par1").run(
         "cd /etc/nginx; mv site.pem valid.pem; openssl req -x509 -key site.key -subj /CN=www.example.com -out site.pem",
     );
@@ -79,7 +94,7 @@ fn a_server_that_has_moved_with_an_invalid_certificate_can_renew_it() {
 /// Nobody else can test the address. The daemon's child is run by hand, so that each answer is judged once.
 #[test]
 fn a_lone_server_knows_its_address_by_the_certificate_while_its_site_fails() {
-    let Some(mut home) = Home::new() else { return };
+    let Some(mut home) = Home::new(Web::Nginx) else { return };
     let par1 = home.pair.at("par1");
     par1.run(&format!("kill -9 $(cat /run/crond.pid) {}; touch /broken", par1.daemon()));
     home.dial();
@@ -94,8 +109,8 @@ fn a_lone_server_knows_its_address_by_the_certificate_while_its_site_fails() {
     assert_eq!(locate(home.address()).trim(), home.address());
 }
 
-fn live_through(nights: &[Night]) {
-    let Some(mut home) = Home::new() else { return };
+fn live_through(web: Web, nights: &[Night]) {
+    let Some(mut home) = Home::new(web) else { return };
     for &night in nights {
         home.change_address(night);
     }
@@ -112,9 +127,9 @@ fn live_through(nights: &[Night]) {
 }
 
 impl Home {
-    fn new() -> Option<Self> {
+    fn new(web: Web) -> Option<Self> {
         crate::machines::Net::new(&["named-journalprint"])?;
-        let mut pair = Pair::new(Web::Nginx, BY_NAME)?;
+        let mut pair = Pair::new(web, BY_NAME)?;
         pair.at("par1")
             .run("ip -4 address flush eth0; ip address add 10.0.0.2/24 dev eth0; ip route replace default via 10.0.0.1");
         pair.net.add("router", PAR1);
@@ -135,6 +150,9 @@ impl Home {
         for name in ["fra1", "par1"] {
             pair.install_with_line(name);
         }
+        pair.at("fra1").write("/app.py", include_str!("hand_over/app.py"));
+        pair.at("fra1").run("python3 /app.py >/dev/null 2>&1 &");
+        pair.at("desk").write("/chat.py", include_str!("chat.py"));
         let home = Self { pair, addresses: vec![PAR1.into()], has_fra1_failed: false };
         home.wait_until_repaired();
         home.delete_mails();
@@ -150,6 +168,9 @@ impl Home {
             within(120, "fra1 to leave DNS", || !self.is_published(FRA1));
         }
 
+        if night.has_peer() {
+            self.open_chat();
+        }
         let updates_before = self.additions_to_dns().len();
         self.dial();
         match night {
@@ -176,11 +197,28 @@ impl Home {
         );
         assert_eq!(self.take_strangers_requests(), "");
         self.assert_stranger_is_not_trusted();
+        if night.has_peer() {
+            self.assert_chat_is_open();
+        }
 
         let mut added = self.additions_to_dns().split_off(updates_before);
         added.retain(|addr| addr != FRA1);
         assert_eq!(added, [self.address()]);
         self.judge_mails();
+    }
+
+    /// A visitor opens a WebSocket to fra1.
+    fn open_chat(&self) {
+        let desk = self.pair.at("desk");
+        desk.run("rm -f /tmp/say; mkfifo /tmp/say; python3 -u /chat.py >/tmp/chat 2>&1 &");
+        within(30, "the WebSocket", || desk.try_run("grep ' 101 ' /tmp/chat"));
+    }
+
+    fn assert_chat_is_open(&self) {
+        let desk = self.pair.at("desk");
+        desk.run("echo hello >/tmp/say");
+        within(10, "the WebSocket's answer", || desk.try_run("grep 'fra1 echoes hello' /tmp/chat"));
+        desk.run("rm /tmp/chat");
     }
 
     /// Only an outage of fra1 is worth a mail, which may come a night late.
@@ -240,11 +278,7 @@ impl Home {
     fn assert_stranger_is_not_trusted(&self) {
         let old = &self.addresses[self.addresses.len() - 2];
         for server in [FRA1, self.address()] {
-            let claim = "-H 'Picored-Step: nginx' -H 'Picored-Visitor: 192.0.2.1' -H 'X-Real-IP: 192.0.2.1'";
-            let said = self.pair.at("stranger").run(&format!(
-                "curl -skm 20 -w '%{{http_code}}' --interface {old} {claim} --connect-to ::{server}: https://www.example.com/"
-            ));
-            assert!(said.ends_with("503"), "{server}: {said}");
+            assert!(!self.pair.believes(server, "stranger", &format!("--interface {old}")), "{server}");
         }
 
         // The stranger's log works.
@@ -296,15 +330,17 @@ impl Home {
     fn switch_fra1_off(&self) {
         let fra1 = self.pair.at("fra1");
         fra1.run(&format!(
-            "ip link set eth0 down; kill -9 $(cat /run/crond.pid) {}; nginx -s stop",
+            "ip link set eth0 down; kill -9 $(cat /run/crond.pid) {}; pkill -x 'nginx|caddy'",
             fra1.daemon()
         ));
     }
 
     /// Returns once fra1 is in DNS again.
     fn switch_fra1_on(&self) {
-        let boot = "ip link set eth0 up; ip route replace default dev eth0; nginx; cron; picored run --cron";
-        self.pair.at("fra1").run(boot);
+        let fra1 = self.pair.at("fra1");
+        fra1.run("ip link set eth0 up; ip route replace default dev eth0");
+        self.pair.start_web_server(fra1);
+        fra1.run("cron; picored run --cron");
         within(180, "fra1 to return", || self.is_published(FRA1));
     }
 
@@ -321,7 +357,7 @@ impl Home {
 
     /// The challenges and the handed-over requests since the last call.
     fn take_strangers_requests(&self) -> String {
-        self.pair.at("stranger").run("grep -e acme-challenge -e 'nginx$' /requests; : >/requests")
+        self.pair.at("stranger").run("grep -e acme-challenge -e 'nginx$' -e 'caddy$' /requests; : >/requests")
     }
 
     /// A long subject is encoded, and has several lines. This makes it readable.

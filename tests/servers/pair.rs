@@ -34,6 +34,14 @@ impl Web {
         }
     }
 
+    fn start(self) -> &'static str {
+        match self {
+            Self::Nginx => "nginx",
+            Self::Apache => START_APACHE,
+            Self::Caddy => "cd /etc/caddy; caddy start >>/var/log/caddy.log 2>&1",
+        }
+    }
+
     fn line(self) -> &'static str {
         match self {
             Self::Nginx => "include /etc/picored-web/nginx.conf;",
@@ -62,14 +70,18 @@ impl Pair {
     }
 
     fn start_site(&self, server: &Machine, other: &str) {
-        let (text, start) = match self.web {
-            Web::Nginx => (NGINX, "nginx"),
-            Web::Apache => (APACHE, START_APACHE),
-            Web::Caddy => (CADDY, "cd /etc/caddy; caddy start >/var/log/caddy.log 2>&1"),
+        let text = match self.web {
+            Web::Nginx => NGINX,
+            Web::Apache => APACHE,
+            Web::Caddy => CADDY,
         };
         server.run("nginx -s stop; while [ -e /run/nginx.pid ]; do sleep 0.1; done");
         server.write(self.web.file(), &text.replace("OTHER", other));
-        server.run(start);
+        self.start_web_server(server);
+    }
+
+    pub fn start_web_server(&self, server: &Machine) {
+        server.run(self.web.start());
     }
 
     pub fn at(&self, name: &str) -> &Machine {
@@ -109,7 +121,7 @@ impl Pair {
         match self.web {
             Web::Nginx => self.at(name).reload("nginx"),
             Web::Apache => self.at(name).reload("apache2"),
-            Web::Caddy => _ = self.at(name).run("cd /etc/caddy; caddy reload"),
+            Web::Caddy => _ = self.at(name).run("cd /etc/caddy; caddy reload --force"),
         }
     }
 
@@ -136,6 +148,23 @@ impl Pair {
         self.at("desk")
             .code(&format!("curl -skm 20 {options} --connect-to ::{addr}: https://www.example.com{path}"))
             .1
+    }
+
+    /// Whether the server at `addr` believes a request from `sender` that names a visitor, as one that was handed over does.
+    pub fn believes(&self, addr: &str, sender: &str, options: &str) -> bool {
+        let step = match self.web {
+            Web::Nginx => "nginx",
+            Web::Apache => "apache 192.0.2.9",
+            Web::Caddy => "caddy",
+        };
+        let claim = ["Picored-Visitor", "X-Real-IP"].map(|name| format!("-H '{name}: 192.0.2.9'")).join(" ");
+        // A stranger need not say that he hands a request over.
+        [format!("-H 'Picored-Step: {step}'"), String::new()].iter().any(|step| {
+            let curl = format!(
+                "curl -skm 20 {options} {step} {claim} --connect-to ::{addr}: https://www.example.com/visitor"
+            );
+            self.at(sender).run(&curl) == "192.0.2.9"
+        })
     }
 
     /// Whether a CA that asks `addr` gets a token that only the server `owner` has.
@@ -191,6 +220,11 @@ http {
         server_name www.example.com;
         location / { proxy_pass http://127.0.0.1:8080; }
         location /OTHER { proxy_pass http://127.0.0.1:9; }
+        location /visitor { return 200 $remote_addr; }
+        location /chat {
+            proxy_pass http://127.0.0.1:3000; proxy_http_version 1.1; proxy_read_timeout 1h;
+            proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;
+        }
     }
 }\n";
 
@@ -200,6 +234,10 @@ DocumentRoot /var/www
     # LINE
     # EDIT
     ServerName www.example.com
+    Redirect 200 /visitor
+    <Location /visitor>
+        ErrorDocument 200 %{REMOTE_ADDR}
+    </Location>
     SSLEngine on
     SSLCertificateFile /etc/nginx/site.pem
     SSLCertificateKeyFile /etc/nginx/site.key
@@ -219,5 +257,16 @@ const CADDY: &str = "www.example.com {
     # LINE
     # EDIT
     tls /etc/nginx/site.pem /etc/nginx/site.key
-    respond <html>OK</html>
+    handle /OTHER {
+        reverse_proxy 127.0.0.1:9 {
+            header_up X-Forwarded-For {picored_visitor}
+        }
+    }
+    handle /chat {
+        reverse_proxy 127.0.0.1:3000 {
+            header_up X-Forwarded-For {picored_visitor}
+        }
+    }
+    respond /visitor {picored_visitor}
+    respond <html>{system.hostname}</html>
 }\n";

@@ -56,6 +56,9 @@ fn a_server_joins_and_leaves_without_a_command_on_the_others() {
         server.write("/etc/letsencrypt/renewal/www.example.com.conf", RENEWAL);
     }
     start_pool(&net);
+    wait_until_healthy(&[fra1, par1]);
+    let workers = |server: &Machine| server.run("pgrep -f '^nginx: worker process *$'");
+    let workers_before = [fra1, par1].map(workers);
 
     let [copy, install] = block("sh").lines().collect::<Vec<_>>()[..] else {
         panic!("pool.md must have two commands")
@@ -90,12 +93,13 @@ fn a_server_joins_and_leaves_without_a_command_on_the_others() {
     }
 
     wait_until_healthy(&[fra1, par1, third]);
-    let search = format!("grep -rwF {THIRD} /etc/picored-web /etc/picored-acme");
+    assert_eq!([fra1, par1].map(workers), workers_before, "nginx was reloaded");
+    let search = format!("find /var/lib/picored-web/lists /var/lib/picored-web/senders | grep -wF {THIRD}");
     assert!(fra1.try_run(&search) && par1.try_run(&search));
     third.run("picored uninstall --leave");
     wait_for_dns(&net, &[PAR1, FRA1]);
     for server in [fra1, par1] {
-        wait_for("the files to lose the address", || (!server.try_run(&search)).then_some(()));
+        wait_for("the marks to lose the address", || (!server.try_run(&search)).then_some(()));
     }
     wait_until_healthy(&[fra1, par1]);
 }

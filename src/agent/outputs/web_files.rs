@@ -1,123 +1,148 @@
-//! Decides when a child brings picored's files for the web server up to date (`tools/upkeep/web_files.rs`).
+//! Decides when two children bring the web server up to date. Neither reloads it.
 //!
-//! That happens when the addresses of the servers change that the configuration does not fix. It also follows each test of
-//! the hand-over, because the operator may have reloaded the web server with another configuration.
+//! One writes the marks about the other servers (`tools/web/peers/`), whenever a member changes. The other writes picored's
+//! files (`tools/upkeep/web_files.rs`) after each test of the hand-over, because the operator may have changed a setting.
 
 use core::time::Duration;
 
 use crate::agent::logging::events::Event;
 use crate::agent::{Action, Agent, LogEvent, UpkeepJob};
-use crate::control::children::upkeep::WebFilesState;
+use crate::control::children::upkeep::UpkeepResult;
 use crate::encoding::hash::Fnv;
-use crate::membership::Member;
+use crate::membership::State;
 use crate::safety::ranking::tags::has_reported_lost_address;
 use crate::tags::Name;
-use crate::time::Instant;
+use crate::time::{Instant, earliest};
 
-/// The shortest time between two updates, and so between two reloads of the web server.
-const PAUSE_MIN: Duration = Duration::from_secs(10);
-/// Each member lengthens that pause, because a large pool changes all the time.
-const PAUSE_PER_MEMBER: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(600);
+/// The pause between two runs of a child, for each member, because a large pool changes all the time.
+const PAUSE_PER_MEMBER: Duration = Duration::from_millis(100);
+/// The longest such pause, and the one after a failure. A request to a dead server may wait for that long.
+const PAUSE_MAX: Duration = Duration::from_secs(15);
 
-/// The state of the child that updates the files.
+/// The state of the two children.
 #[derive(Default)]
 pub struct WebFiles {
-    /// Set if the last test of the hand-over has found that picored may update the files by itself.
+    /// Set if the last test of the hand-over has found files for a web server.
     is_enabled: bool,
+    peers: UpkeepChild,
+    files: UpkeepChild,
+    /// The hash of the members that the marks were last made from.
+    members: u32,
+}
+
+#[derive(Default)]
+struct UpkeepChild {
     is_wanted: bool,
     is_running: bool,
-    /// The end of the pause after the last update.
     paused_until: Instant,
-    /// The hash of the addresses that the files depend on.
-    addresses: Option<u32>,
-    /// Set if those addresses have changed since the last update. The hand-over is then tested, even if the files stay.
-    is_test_due: bool,
-    /// Why the files are out of date.
-    pub problem: Option<Box<str>>,
+    /// Why the last run has failed.
+    problem: Option<Box<str>>,
+}
+
+impl UpkeepChild {
+    fn due_at(&self) -> Option<Instant> {
+        (self.is_wanted && !self.is_running).then_some(self.paused_until)
+    }
 }
 
 impl WebFiles {
     /// Notes that a test of the hand-over has ended.
     pub fn handle_test(&mut self, is_enabled: bool) {
+        if !is_enabled {
+            (self.peers.problem, self.files.problem) = (None, None);
+        }
         self.is_enabled = is_enabled;
-        self.is_wanted = true;
-        self.problem.take_if(|_| !is_enabled);
+        self.files.is_wanted = true;
+    }
+
+    /// Makes the first child due. A server may have stopped taking visitors although its member has not changed.
+    pub fn look_at_peers(&mut self) {
+        self.peers.is_wanted = true;
+    }
+
+    pub fn problems(&self) -> impl Iterator<Item = &Box<str>> {
+        self.peers.problem.iter().chain(&self.files.problem)
+    }
+
+    fn child(&mut self, job: UpkeepJob) -> &mut UpkeepChild {
+        if job == UpkeepJob::Peers { &mut self.peers } else { &mut self.files }
     }
 }
 
 impl Agent {
-    /// When the next update is due. Until this node has settled, its member list may be incomplete.
+    /// When the next child is due. Until this node has settled, its member list may be incomplete.
     pub(crate) fn next_web_files_update(&self) -> Option<Instant> {
-        let WebFiles { is_enabled, is_wanted, is_running, paused_until, .. } = self.web_files;
-        let is_due = is_enabled && is_wanted && !is_running && self.rules.has_settled;
-        is_due.then(|| paused_until.max(self.lateness.last_input))
+        let WebFiles { is_enabled, peers, files, .. } = &self.web_files;
+        let due_at =
+            earliest([peers.due_at(), files.due_at()]).filter(|_| *is_enabled && self.rules.has_settled)?;
+        Some(due_at.max(self.lateness.last_input))
     }
 
-    /// Starts the update if it is due.
+    /// Starts the children that are due.
     pub(crate) fn update_web_files(&mut self, now: Instant) {
-        if !self.web_files.is_enabled {
+        if !self.web_files.is_enabled || !self.rules.has_settled {
             return;
         }
-        let addresses = self.hash_of_unfixed_addresses();
-        let before = self.web_files.addresses.replace(addresses);
-        if before.is_some_and(|before| before != addresses) {
-            self.web_files.is_wanted = true;
-            self.web_files.is_test_due = true;
+        let members = self.hash_of_members();
+        if members != self.web_files.members {
+            self.web_files.members = members;
+            self.web_files.look_at_peers();
         }
 
-        if self.next_web_files_update().is_some_and(|at| at <= now) {
-            self.web_files.is_wanted = false;
-            self.web_files.is_running = true;
-            self.actions.push_back(Action::Upkeep { job: UpkeepJob::WebFiles, input: String::new() });
-        }
-    }
-
-    /// Takes the child's output, or why it has failed.
-    pub(crate) fn handle_web_files(&mut self, now: Instant, result: Result<&str, &str>) {
-        let (Ok(output) | Err(output)) = result;
-        let state = WebFilesState::read(output);
-        let pause = PAUSE_MIN + PAUSE_PER_MEMBER * self.membership.members().len() as u32;
-        self.web_files.is_running = false;
-        self.web_files.paused_until = now + pause.min(PAUSE_MAX);
-
-        let is_test_due = core::mem::take(&mut self.web_files.is_test_due);
-        if is_test_due || state == WebFilesState::Updated {
-            self.hand_over.test_soon(now);
-        }
-        match state {
-            WebFilesState::Current => {
-                self.web_files.problem = None;
-                // Nothing was reloaded, so a change need not wait.
-                self.web_files.paused_until = now;
-            }
-            WebFilesState::Updated => {
-                self.web_files.problem = None;
-                self.emit(Event::info(
-                    now,
-                    LogEvent::WebFiles,
-                    "the web server has loaded new files of picored",
-                ));
-            }
-            WebFilesState::Postponed => self.web_files.is_wanted = true,
-            WebFilesState::Outdated(why) => {
-                let text = Box::from(format!("picored's files for the web server are out of date: {why}"));
-                if self.web_files.problem.as_ref() != Some(&text) {
-                    self.emit(Event::warn(now, LogEvent::WebFiles, &text));
-                }
-                self.web_files.problem = Some(text);
-                self.web_files.is_wanted = true;
+        for job in [UpkeepJob::Peers, UpkeepJob::WebFiles] {
+            let child = self.web_files.child(job);
+            if child.due_at().is_some_and(|at| at <= now) {
+                child.is_wanted = false;
+                child.is_running = true;
+                self.actions.push_back(Action::Upkeep { job, input: String::new() });
             }
         }
     }
 
-    /// A hash of the running members whose addresses the configuration does not have, with those addresses.
-    fn hash_of_unfixed_addresses(&self) -> u32 {
-        let is_unfixed = |member: &&Member| self.rules.config.is_pool || member.tags().has(Name::Host);
+    /// Starts the child that ends the web server's leases, because this daemon will no longer notice a death.
+    pub(crate) fn end_leases(&mut self) {
+        if self.web_files.is_enabled {
+            self.actions.push_back(Action::Upkeep { job: UpkeepJob::Release, input: String::new() });
+        }
+    }
+
+    /// Takes a child's output, or why it has failed.
+    pub(crate) fn handle_web_files(&mut self, now: Instant, job: UpkeepJob, result: Result<&str, &str>) {
+        let subject = if job == UpkeepJob::Peers { "marks" } else { "files" };
+        let problem =
+            result.err().map(|why| format!("picored's {subject} for the web server are out of date: {why}"));
+        let result = result.ok().and_then(UpkeepResult::parse);
+        let is_done = matches!(result, Some(UpkeepResult::Current | UpkeepResult::Updated));
+        let pause =
+            if is_done { PAUSE_PER_MEMBER * self.membership.members().len() as u32 } else { PAUSE_MAX };
+
+        let child = self.web_files.child(job);
+        child.is_running = false;
+        child.is_wanted |= !is_done;
+        child.paused_until = now + pause.min(PAUSE_MAX);
+        if result == Some(UpkeepResult::Postponed) {
+            return;
+        }
+
+        let former = core::mem::replace(&mut child.problem, problem.as_deref().map(Box::from));
+        match problem {
+            Some(text) if former.as_deref() != Some(&text) => {
+                self.emit(Event::warn(now, LogEvent::WebFiles, &text))
+            }
+            Some(_) => {}
+            None if former.is_some() || result == Some(UpkeepResult::Updated) => {
+                self.hand_over.test_soon(now)
+            }
+            None => {}
+        }
+    }
+
+    /// A hash of all that the marks depend on: the members' states and addresses.
+    fn hash_of_members(&self) -> u32 {
         let mut hash = Fnv::start();
-        for member in self.membership.members().filter(is_unfixed).filter(|member| member.is_known_to_run()) {
+        for member in self.membership.members() {
             hash.field(member.name.as_bytes()).field(member.addr.to_string().as_bytes());
-            for tag in [Name::Host, Name::Newcomer, Name::Publish] {
+            for tag in [Name::Host, Name::Newcomer, Name::Publish, Name::Version] {
                 hash.field(member.tags().get(tag).unwrap_or_default().as_bytes());
             }
             let has_lost_address = self
@@ -125,7 +150,13 @@ impl Agent {
                 .iter()
                 .any(|own| has_reported_lost_address(own.name(), |name| member.tags().get(name)));
             let has_acked_as_newcomer = member.has_acked && member.tags().has(Name::Newcomer);
-            hash.field(&[u8::from(has_lost_address), u8::from(has_acked_as_newcomer)]);
+            let facts = [
+                member.state == State::Alive,
+                member.is_known_to_run(),
+                has_lost_address,
+                has_acked_as_newcomer,
+            ];
+            hash.field(&facts.map(u8::from));
         }
         hash.hash()
     }

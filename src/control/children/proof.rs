@@ -2,7 +2,7 @@
 //!
 //! The fields of a line are separated by tabs. Each app has a line of the first kind below, and perhaps one of the
 //! second ([`SiteProof`]). After all apps comes a line of the third kind for each [`FailingServer`]. Its first field is
-//! empty. The last line is there if the daemon is to keep picored's files for the web server current.
+//! empty. The last line is there if a set-up has written files for a web server.
 //!
 //! ```text
 //! APP  PROTECTION  [worked]
@@ -18,7 +18,7 @@ const REFUSES_WRITES: &str = "\tread-only";
 /// The start of a line that names a [`FailingServer`].
 const RENEWAL_FAULT: &str = "\trenewal\t";
 
-/// The line that asks the daemon to keep picored's files for the web server current.
+/// The line that asks the daemon to keep the web server's files, and its marks about the other servers, current.
 pub const WANTS_UPDATES: &str = "\tupdates\n";
 
 /// The result of testing one app's hand-over on this server.

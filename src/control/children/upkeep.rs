@@ -3,6 +3,7 @@
 use core::fmt;
 use core::net::IpAddr;
 
+use crate::encoding::names::names;
 use crate::safety::changing_address::PeerView;
 
 /// The input of the child that looks for this server's new address. If the child finds one, it prints only that address.
@@ -26,37 +27,14 @@ impl fmt::Display for AddressQuestion {
     }
 }
 
-/// The output of the child that keeps picored's files for the web server current.
-#[derive(Clone, Debug, PartialEq)]
-pub enum WebFilesState {
-    /// Nothing had to change, or picored does not update the files by itself.
-    Current,
-    /// The files have changed, and the web server has loaded them.
-    Updated,
-    /// An install or a deploy is running, so nothing was tried.
-    Postponed,
-    /// The files are out of date. The text says why they were not updated.
-    Outdated(String),
-}
-
-impl WebFilesState {
-    /// Any text that is not one of the three words explains a failure.
-    pub fn read(text: &str) -> Self {
-        match text.trim_end() {
-            "" => Self::Current,
-            "updated" => Self::Updated,
-            "postponed" => Self::Postponed,
-            why => Self::Outdated(why.into()),
-        }
-    }
-
-    pub fn text(&self) -> &str {
-        match self {
-            Self::Current => "",
-            Self::Updated => "updated",
-            Self::Postponed => "postponed",
-            Self::Outdated(why) => why,
-        }
+names! {
+    /// The output of a child that keeps the web server's marks or files current. After a failure, it prints the reason instead.
+    pub enum UpkeepResult {
+        /// Nothing has changed that would make a test of the hand-over end differently.
+        Current = "current",
+        Updated = "updated",
+        /// A set-up is running, or the daemon has not answered. The child must run again.
+        Postponed = "postponed",
     }
 }
 
@@ -65,14 +43,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_messages_read_back() {
+    fn the_question_reads_back() {
         for (current, peers) in [("198.51.100.7", PeerView::Lost), ("2001:db8::e", PeerView::Alone)] {
             let question = AddressQuestion { current: current.parse().unwrap(), peers };
             assert_eq!(AddressQuestion::read(&question.to_string()), Some(question));
-        }
-        let outdated = WebFilesState::Outdated("nginx has refused them".into());
-        for state in [WebFilesState::Current, WebFilesState::Updated, WebFilesState::Postponed, outdated] {
-            assert_eq!(WebFilesState::read(state.text()), state);
         }
     }
 }

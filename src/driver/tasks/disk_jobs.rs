@@ -35,7 +35,7 @@ impl DiskJob {
             Self::History(_)
             | Self::Audit
             | Self::Standby(StandbyJob::LookUp)
-            | Self::Upkeep(UpkeepJob::Locate) => 60,
+            | Self::Upkeep(UpkeepJob::Locate | UpkeepJob::Peers | UpkeepJob::Release) => 60,
             Self::HandOver(HandOverJob::Mark) => 10,
             // These make several requests for each site.
             Self::HandOver(HandOverJob::Prove) | Self::Upkeep(UpkeepJob::WebFiles) => 600,

@@ -6,4 +6,5 @@ pub mod page;
 pub mod place;
 pub mod program;
 pub mod sandbox;
+pub mod sock_diag;
 pub mod users;

@@ -11,11 +11,12 @@ use super::program;
 
 const FOLDER: &str = "/etc/systemd/system/picored.service.d";
 
-/// Writes `text` as the drop-in `name`, and restarts picored. It does nothing if that drop-in exists, or if systemd is
+/// Writes `text` as the drop-in `name`, and restarts picored. It does nothing if that drop-in has the text, or if systemd is
 /// not running picored.
 pub fn widen(name: &str, text: &str) -> Result<(), String> {
     let path = Path::new(FOLDER).join(name);
-    if path.exists() || systemctl(&["is-active", "picored"]).is_err() {
+    if fs::read_to_string(&path).is_ok_and(|old| old == text) || systemctl(&["is-active", "picored"]).is_err()
+    {
         return Ok(());
     }
 

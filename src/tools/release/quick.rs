@@ -51,7 +51,7 @@ impl Quick {
     pub fn obstacle(&mut self, config: &Path, spent: Duration) -> Option<String> {
         // The plan lists the sites that have the hand-over, and its tester sends the test requests.
         if let Ok(Some(plan)) = HandOverPlan::read(config) {
-            let mut tester = plan.tester();
+            let tester = plan.tester();
             for site in plan.sites.iter().filter(|site| self.awaited.contains(&site.app)) {
                 self.delay = self.delay.max(tester.mark_delay(site));
             }

@@ -8,6 +8,7 @@
 //! test, and is `Off` if the web server lacks picored's line.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 use std::fs;
 use std::time::Instant;
 
@@ -18,7 +19,7 @@ use super::facts::CONFIG;
 use crate::control::{App, Request};
 use crate::encoding::json::objects;
 use crate::safety::hand_over::Protection;
-use crate::tools::web::{HandOverPlan, HandOverReport, OperatorAdvice, SharedSite};
+use crate::tools::web::{self, HandOverPlan, HandOverReport, OperatorAdvice, SharedSite};
 
 /// How long a daemon that has just started may take to set its marks.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(15);
@@ -41,6 +42,8 @@ objects! {
 
 /// Tests the sites of the plan that is in effect. Without one, the report has no sites.
 pub fn test(HandOverTest { node, advice, must_reload, awaits_peer }: HandOverTest) -> HandOverReport {
+    // The daemon may not have followed a new configuration yet. If this fails, the test shows the effect.
+    let _ = web::write_for_set_up();
     let Ok(Some(mut plan)) = HandOverPlan::read(CONFIG.as_ref()) else {
         return HandOverReport { node, sites: Vec::new(), advice };
     };
@@ -74,19 +77,20 @@ pub fn has_fault() -> bool {
     report.sites.iter().any(|site| matches!(site.protection, Protection::Broken | Protection::Partly))
 }
 
-/// Takes the servers of a pool that are down out of each site that has another peer. Returns whether there were any.
+/// Leaves the servers of a pool that are down out of the test, unless a site would have no peer. Returns whether there were any.
 fn skip_peers_that_are_down(plan: &mut HandOverPlan) -> bool {
     let down = daemon::down_in_pool();
-    let mut has_skipped = false;
-    for site in &mut plan.sites {
-        let mut working = site.peers.clone();
-        working.retain(|&position| plan.peers.get(position).is_some_and(|peer| !down.contains(&peer.node)));
-        if !working.is_empty() && working != site.peers {
-            site.peers = working;
-            has_skipped = true;
+    let mut left_out = BTreeSet::from_iter(down.iter().cloned());
+    let mut in_use = BTreeSet::new();
+    for site in &plan.sites {
+        let peers = BTreeSet::from_iter(plan.peers_of(site).into_iter().map(|(_, peer)| peer.node.clone()));
+        if peers.iter().all(|peer| down.contains(peer)) {
+            left_out = &left_out - &peers;
         }
+        in_use.extend(peers);
     }
-    has_skipped
+    plan.left_out = &left_out & &in_use;
+    !plan.left_out.is_empty()
 }
 
 /// Waits until [`has_role`] is true for all sites, or for [`SETTLE_TIME_MAX`].
@@ -100,9 +104,7 @@ fn wait_for_standby_marks(plan: &HandOverPlan) {
 /// read-only standbys. If that is another server, the daemon must first have set one of two marks: that this server is
 /// read-only, or that it has become the primary.
 fn has_role(plan: &HandOverPlan, site: &SharedSite) -> bool {
-    site.only_writer.as_ref().is_none_or(|writer| *writer == plan.node)
-        || plan.is_marked_read_only(site)
-        || plan.is_marked_primary(site)
+    plan.seems_to_take_writes(site) || plan.is_marked_read_only(site)
 }
 
 /// Deletes the file in `worked/` of each site that lacks picored's line, and returns whether there was any.

@@ -1,6 +1,7 @@
 //! `picored __upkeep STEP CONFIG`: the daemon's children that follow a changing cluster.
 //!
 //! - `locate` finds this server's new address.
+//! - `peers` brings the marks about the other servers up to date. `release` is the same step, run as the daemon ends.
 //! - `web-files` brings picored's files for the web server up to date.
 
 mod locate;
@@ -14,6 +15,7 @@ use crate::agent::UpkeepJob;
 use crate::control::children::upkeep::AddressQuestion;
 use crate::driver::os::console::{print, print_then};
 use crate::driver::os::exit;
+use crate::tools::web;
 
 /// Runs the command with the arguments `STEP CONFIG`. Returns the exit code.
 pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
@@ -21,8 +23,8 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
     let config = PathBuf::from(args.next().unwrap_or_default());
     match perform(&step.to_string_lossy(), &config) {
         Ok(output) => print(&output),
-        // The daemon shows this text in `status`.
-        Err(why) => print_then(&why, exit::SYSTEM),
+        // The daemon shows this text in one line of `status`.
+        Err(why) => print_then(&why.replace('\n', " "), exit::SYSTEM),
     }
 }
 
@@ -33,6 +35,9 @@ fn perform(step: &str, config: &Path) -> Result<String, String> {
             let question = AddressQuestion::read(&input).ok_or("the input has no address")?;
             Ok(locate::run(config, question)?.map(|addr| addr.to_string()).unwrap_or_default())
         }
-        UpkeepJob::WebFiles => web_files::run(config).map(|state| state.text().into()),
+        UpkeepJob::Peers | UpkeepJob::Release => {
+            web::follow_members(config).map(|result| result.as_str().into())
+        }
+        UpkeepJob::WebFiles => web_files::run(config).map(|result| result.as_str().into()),
     }
 }

@@ -3,10 +3,12 @@
 use std::env::ArgsOs;
 use std::path::PathBuf;
 
-use super::{hand_over, includes, renewals, servers};
+use super::{hand_over, includes, peers, renewals, servers};
 use crate::driver::children::HAND_OVER;
 use crate::driver::os::console::print_or_fail;
 use crate::driver::os::exit;
+
+const UNINSTALL: &str = "__web-uninstall";
 
 /// One of the internal commands.
 #[derive(Clone, Copy)]
@@ -19,6 +21,8 @@ pub enum WebCommand {
     Files,
     /// Tests or reloads the web server.
     Server,
+    /// Leaves the marks as a web server needs them without picored.
+    Uninstall,
 }
 
 impl WebCommand {
@@ -29,6 +33,7 @@ impl WebCommand {
             renewals::RENEWALS => Some(Self::Renewals),
             includes::WEB_FILES => Some(Self::Files),
             servers::command::WEB_SERVER => Some(Self::Server),
+            UNINSTALL => Some(Self::Uninstall),
             _ => None,
         }
     }
@@ -42,6 +47,7 @@ impl WebCommand {
                 print_or_fail(renewals::list(&config), exit::CONFIGURATION)
             }
             Self::Files => print_or_fail(includes::serve(), exit::REFUSED),
+            Self::Uninstall => print_or_fail(peers::uninstall().map(|()| String::new()), exit::SYSTEM),
             Self::Server => print_or_fail(servers::command::run(args), exit::REFUSED),
         }
     }

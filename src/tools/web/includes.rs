@@ -13,12 +13,12 @@ use serde::Deserialize;
 
 use super::facts::FOLDER;
 use super::facts::learned::{self, Learned, Renewals};
-use super::facts::plan::Copied;
 use super::facts::survey::WebSurvey;
 use super::render::hand_over::HandOverInput;
 use super::render::relay::{self, RelayInput};
 use super::servers::ADAPTERS;
 use super::update::WebUpdate;
+use crate::encoding::hash::Fnv;
 use crate::encoding::json;
 use crate::tools::host::file::Files;
 
@@ -83,35 +83,44 @@ fn with_learned(renewals: &Renewals, sites: Option<&WebSurvey>, stored: Option<L
 
     learned.add_renewals(renewals);
     if let Some(own) = sites {
-        // Drop the addresses of servers that have left the configuration. Then add those from which this server itself
-        // connects.
         learned.forget_retired(own);
-        learned.add_sources(own, own);
     }
     render(renewals, sites, &learned, FOLDER)
 }
 
-/// Renders the relay's files if any server needs them, and the hand-over's in `folder` if this server has a survey.
+/// Renders the hand-over's files in `folder`, and the relay's if any server needs them. A server without a survey gets none.
 fn render(renewals: &Renewals, sites: Option<&WebSurvey>, learned: &Learned, folder: &str) -> Files {
-    let relay = &RelayInput::new(renewals, sites, learned);
-    let mut files = Files::new();
-
+    let Some(own) = sites else { return Files::new() };
+    let relay = &RelayInput::new(renewals, own, learned);
     // The token is a file with which `doctor` tests the relay. Its name is empty if this server shares no host name.
-    if learned.needs_relay && !renewals.token.is_empty() {
-        let copied = sites.map_or_else(Copied::default, |own| own.plan.copied.clone());
-        for (name, text) in ADAPTERS.iter().flat_map(|adapter| adapter.render_relay(relay, &copied)) {
-            files.insert(format!("{}/{name}", relay::FOLDER), text);
-        }
-        for path in relay.token_paths(&renewals.token) {
-            files.insert(path, relay::TOKEN_CONTENT.into());
-        }
+    let token = Some(&*renewals.token).filter(|token| learned.needs_relay && !token.is_empty());
+
+    // The hash is a part of the files, so it is that of the files without it.
+    let unnamed = HandOverInput { own, learned, relay, folder, files_id: "" };
+    let hash = Fnv::start().write(json::text(&web_server_files(&unnamed, token)).as_bytes()).hash();
+    let input = HandOverInput { files_id: &format!("{hash:08x}"), ..unnamed };
+
+    let mut files = web_server_files(&input, token);
+    files.insert(format!("{folder}/plan.json"), input.plan_file());
+    files
+}
+
+/// The files that the web servers read. `token` is `None` unless the relay gets its own folder.
+fn web_server_files(input: &HandOverInput<'_>, token: Option<&str>) -> Files {
+    let mut files = Files::new();
+    let adapted = ADAPTERS.iter().flat_map(|adapter| adapter.render(input));
+    for (name, text) in adapted.chain(input.common_files()) {
+        files.insert(format!("{}/{name}", input.folder), text);
     }
-    if let Some(own) = sites {
-        let hand_over = HandOverInput { own, learned, relay, folder };
-        let adapted = ADAPTERS.iter().flat_map(|adapter| adapter.render(&hand_over));
-        for (name, text) in adapted.chain(hand_over.common_files()) {
-            files.insert(format!("{folder}/{name}"), text);
-        }
+    let Some(token) = token else { return files };
+
+    let alone = HandOverInput { folder: relay::FOLDER, ..*input };
+    let adapted = ADAPTERS.iter().flat_map(|adapter| adapter.render_relay(&alone));
+    for (name, text) in adapted.chain(alone.certificate_files()) {
+        files.insert(format!("{}/{name}", relay::FOLDER), text);
+    }
+    for path in input.relay.token_paths(token) {
+        files.insert(path, relay::TOKEN_CONTENT.into());
     }
     files
 }
@@ -131,7 +140,7 @@ mod tests {
                 "sites": [{ "app": "web", "addr": addr, "names": ["a.test"], "aliases": [], "peers": [0] }],
                 "nginx": { "trusted": [], "address_headers": [], "body_max": 1, "pages": {}, "resets": [] },
             },
-            "answer": "picored-61", "servers": ["192.0.2.1", "192.0.2.2"], "sources": [source], "local": addr,
+            "answer": "picored-61", "servers": ["192.0.2.1", "192.0.2.2"], "fixed_senders": ["192.0.2.2"], "sources": [source], "local": addr,
             "trust": { "bundle": "/bundle" }, "lines": [],
         })
     }
@@ -170,12 +179,13 @@ mod tests {
         let ipv4 = (0..1_000).map(|n| format!("127.100.{}.{}", 100 + n / 100, 100 + n % 100));
         let ipv6 = (0..1_000).map(|n| format!("2001:db8:aaaa:bbbb:cccc:dddd:eeee:{:x}", 0x1000 + n));
         let addrs = Vec::from_iter(ipv4.chain(ipv6));
-        request.sites.as_mut().unwrap().servers = addrs.iter().map(|addr| addr.parse().unwrap()).collect();
+        request.sites.as_mut().unwrap().fixed_senders =
+            addrs.iter().map(|addr| addr.parse().unwrap()).collect();
         let files = with_learned(&request.renewals, request.sites.as_ref(), None);
 
         let longest_parameter = files[NGINX].split('"').skip(1).step_by(2).map(str::len).max().unwrap();
         assert!(longest_parameter < 4_090, "{longest_parameter}");
-        for (file, tests) in [(NGINX, 3), ("/etc/picored-web/apache.conf", 2)] {
+        for (file, tests) in [(NGINX, 1), ("/etc/picored-web/apache.conf", 2)] {
             for addr in addrs.iter().step_by(37).map(|addr| addr.replace('.', r"\.")) {
                 let patterns = files[file].split(['|', '(', ')']).map(|part| part.trim_start_matches("?:"));
                 assert_eq!(patterns.filter(|part| *part == addr).count(), tests, "{addr} in {file}");

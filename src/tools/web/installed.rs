@@ -1,19 +1,14 @@
 //! What an earlier set-up has left on this server. The daemon's child keeps that current, and `uninstall` tells the operator what
 //! stays.
-//!
-//! The *plan* lists this server's sites for the hand-over. A [`Leftover`] has the files of one web server that still
-//! refer to picored.
 
-use core::net::IpAddr;
-use std::collections::BTreeSet;
+use std::fs;
 use std::path::Path;
 
 use super::facts::FOLDER;
-use super::facts::learned::Learned;
-use super::facts::plan::HandOverPlan;
-use super::marks;
+use super::facts::plan::{HandOverPlan, SharedSite};
+use super::marks::{self, MARKS};
 use super::render::relay;
-use super::servers::command::follow_marks;
+use super::request::{TEST_PATH, fetch_at_any_port, is_from, request};
 use super::servers::{Leftover, WebServers};
 
 impl HandOverPlan {
@@ -27,34 +22,39 @@ impl HandOverPlan {
         self.sites.iter().flat_map(|site| &site.names).any(|name| marks::had_line(self, name))
     }
 
-    /// Makes the web server distrust the unfixed addresses in its files, except the `present` ones. That needs no reload.
-    pub fn trust_only(&self, present: &BTreeSet<IpAddr>) -> Result<(), String> {
-        let before = marks::marked_absent(self);
-        marks::write_absent(self, present)
-            .map_err(|error| format!("cannot write to {}: {error}", self.marks.display()))?;
-        if marks::marked_absent(self) == before { Ok(()) } else { follow_marks(self, FOLDER) }
+    /// Whether the web server has loaded the files that were written with this plan. `None` if picored's line does not answer.
+    pub fn is_loaded(&self) -> Option<bool> {
+        let names = self.sites.iter().flat_map(|site| site.names.iter().map(move |name| (site, name)));
+        let page = names.filter(|(_, name)| marks::had_line(self, name)).find_map(|(site, name)| {
+            fetch_at_any_port(&request(site, name, TEST_PATH, ""))
+                .ok()
+                .filter(|page| is_from(page, &self.node))
+        })?;
+        Some(page.header("picored-files") == self.files_id.as_deref())
     }
 
-    /// The addresses of this server and of its peers.
-    pub fn addresses(&self) -> BTreeSet<IpAddr> {
-        self.sites.iter().map(|site| site.addr).chain(self.peers.iter().map(|peer| peer.addr)).collect()
+    /// The sites whose writes the web server refuses after an uninstall, for as long as it has picored's line.
+    pub fn standby_sites(&self) -> Vec<&SharedSite> {
+        self.sites
+            .iter()
+            .filter(|site| site.only_writer.is_some() && !marks::is_granted(self, &site.app))
+            .collect()
     }
 }
 
 impl WebServers {
     /// The folders with picored's files for the web servers, as far as they exist.
     pub fn installed_folders() -> Vec<String> {
-        [FOLDER, relay::FOLDER]
+        [FOLDER, relay::FOLDER, MARKS]
             .into_iter()
             .filter(|folder| Path::new(folder).exists())
             .map(String::from)
             .collect()
     }
 
-    /// The addresses from which the web server accepts handed-over requests, although picored's configuration does not
-    /// list them. Deploy has found that the servers' connections come from there.
-    pub fn learned_addresses() -> Vec<IpAddr> {
-        Learned::stored().iter().flat_map(|learned| &learned.sources).map(|source| source.addr).collect()
+    /// Deletes the marks, once no web server reads them.
+    pub fn remove_marks() {
+        let _ = fs::remove_dir_all(MARKS);
     }
 }
 
@@ -64,18 +64,18 @@ impl Leftover {
         !self.traces.with_line.is_empty()
     }
 
-    /// Tells the operator where picored's line stays, and how to remove it. `consequence` says why that matters.
-    pub fn warning(&self, consequence: &str) -> String {
+    /// Tells the operator where picored's line stays, and how to remove it.
+    pub fn note(&self) -> String {
         let Self { web_server, traces, is_whole_file, is_in_container } = self;
         let files = Vec::from_iter(traces.with_line.iter().map(|path| path.display().to_string())).join(", ");
         // Traefik has no line. picored has put a whole file into Traefik's folder instead.
         if *is_whole_file {
-            return format!("\nWARNING: {files} stays. {consequence} Delete that file first; see docker.md.");
+            return format!("\nNote: {files} stays. To remove the relay, delete that file; see docker.md.");
         }
 
         let place = if *is_in_container { " in the container" } else { "" };
         format!(
-            "\nWARNING: picored's line stays in {files}{place}. {consequence} To end that, take the line out, and reload {web_server}.{}",
+            "\nNote: picored's line stays in {files}{place}. To remove it, take the line out, and reload {web_server}.{}",
             traces.advice()
         )
     }

@@ -54,6 +54,14 @@ impl Key {
         tag.iter().take(4).map(|byte| format!("{byte:02x}")).collect()
     }
 
+    /// Returns a secret for one purpose, as 32 hex digits that reveal nothing of the key. They are the first block of the
+    /// key stream, with the purpose as the nonce.
+    pub fn derive(&self, purpose: &[u8; 12]) -> String {
+        let mut block = [0; 16];
+        self.encrypt(purpose, &[], &mut block);
+        format!("{:032x}", u128::from_be_bytes(block))
+    }
+
     /// Encrypts `text` in place, and returns its tag.
     pub(super) fn encrypt(&self, nonce: &[u8; 12], aad: &[u8], text: &mut [u8]) -> [u8; TAG] {
         let nonce = Array::from(*nonce);

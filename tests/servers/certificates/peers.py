@@ -36,10 +36,15 @@ def write_relay() -> None:
     own = {"peers": peers, "names": ["example.com"], "token": "picored-00", "is_needed": True}
     sources = ["/srv/acme/.well-known/acme-challenge", "/etc", "port-80", "/a; b/.well-known/acme-challenge"]
     other = {"renewals": [{"client": "certbot", "name": "bad {", "source": source} for source in sources]}
-    request = json.dumps({"renewals": own, "all_renewals": [own, other]}).encode()
+    plan = {"node": "web", "marks": "/var/lib/picored-web", "peers": [], "sites": []}
+    trust = {"bundle": "/etc/ssl/certs/ca-certificates.crt"}
+    sites = {"plan": plan, "trust": trust, "answer": "", "local": "127.0.0.1", "servers": [], "sources": [], "lines": []}
+    request = json.dumps({"renewals": own, "sites": sites, "all_renewals": [own, other]}).encode()
     for path, content in json.loads(subprocess.check_output(["/srv/program", "__web-files"], input=request)).items():
         pathlib.Path(path).parent.mkdir(parents=True, exist_ok=True)
         pathlib.Path(path).write_text(content)
+    # This makes the marks. The peers are new servers, so they have leases.
+    subprocess.run(["/srv/program", "__setup", "web-apply"], input=b"{}", check=True)
 
 
 if sys.argv[1] == "write":

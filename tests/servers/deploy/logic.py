@@ -155,7 +155,7 @@ class Relays(unittest.TestCase):
         relay = Relay(SimpleNamespace(servers=[machine("stays", "192.0.2.3"), machine("new", "192.0.2.1")]))
         relay.plan([machine("leaves", "192.0.2.1")])
         files = {update.server.name: update.files for update in relay.updates}
-        self.assertIn(b"192.0.2.3", files["leaves"]["/etc/picored-web/nginx.conf"])
+        self.assertIn(b"192.0.2.3", files["leaves"]["/etc/picored-web/plan.json"])
 
 
 class Shells(unittest.TestCase):

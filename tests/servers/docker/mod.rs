@@ -11,7 +11,7 @@ use crate::one_file::terminal::converse;
 use crate::pair::within;
 use crate::recipes::code_blocks;
 use crate::site::{self, THREE};
-use stage::{FRA1, INSTALL, PAGE, PAR1, Proxy, Stage, compose, is_relayed, wait_until_relayed};
+use stage::{FRA1, INSTALL, PAGE, PAR1, Proxy, Stage, compose, wait_until_relayed};
 
 const PAIR: &str = "203.0.113.10 fra1\n198.51.100.7 par1";
 const VISITOR: &str = "198.18.0.1";
@@ -94,29 +94,28 @@ fn caddy_follows_a_member_of_a_pool() {
     follows_a_member(Proxy::Caddy);
 }
 
-/// The relay asks par1 only while picored runs there: first by new files, and then, without updates, by a mark.
+/// par1 has a lease only while both daemons run. Otherwise the relay reaches it by its certificate.
 fn follows_a_member(proxy: Proxy) {
     let Some(stage) = moved_in(proxy) else { return };
     let (fra1, par1) = (stage.at("fra1"), stage.at("par1"));
-    let has_address = || fra1.try_run(&format!("grep -q {PAR1} /etc/picored-acme/nginx.conf"));
+    site::edit(stage.at("desk"), |file| {
+        file["pool"] = json!(true);
+        file["nodes"] = json!({ "fra1": file["nodes"]["fra1"] });
+    });
+    stage.share_file();
+    stage.install(fra1);
+    stage.install(par1);
 
-    for is_updated in [true, false] {
-        site::edit(stage.at("desk"), |file| {
-            file["pool"] = json!(true);
-            file["nodes"] = json!({ "fra1": file["nodes"]["fra1"] });
-            file["safety"]["without"] = if is_updated { json!([]) } else { json!(["web-updates"]) };
-        });
-        stage.share_file();
-        stage.install(fra1);
-        stage.install(par1);
+    let has_lease = || fra1.try_run(&format!("test -f /var/lib/picored-web/leases/{PAR1}"));
+    for server in [par1, fra1] {
+        within(120, "the lease", has_lease);
         wait_until_relayed(fra1, par1);
-
-        par1.run("kill $(cat /run/crond.pid); picored stop");
-        within(120, "the end of the relay", || !is_relayed(fra1, par1) && has_address() != is_updated);
-        assert!(is_relayed(fra1, fra1));
-        par1.run("cron; picored run --cron");
-        within(120, "the relay's return", || is_relayed(fra1, par1));
         stage.wait_for_hand_over("on");
+
+        server.run("kill $(cat /run/crond.pid); picored stop");
+        within(120, "the end of the lease", || !has_lease());
+        wait_until_relayed(fra1, par1);
+        server.run("cron; picored run --cron");
     }
 }
 

@@ -94,5 +94,5 @@ fn under_systemd_the_daemon_reads_a_containers_configuration() {
         let status: Value = serde_json::from_str(&servers[0].code("picored status --json").1).ok()?;
         (status["apps"][0]["hand_over"] == "on").then_some(())
     });
-    assert!(servers[0].run("systemctl cat picored").contains("containers.conf"));
+    assert!(servers[0].run("systemctl cat picored").contains("CAP_SYS_PTRACE"));
 }

@@ -1,5 +1,5 @@
 //! The first cluster on servers as people rent them: with systemd, and Debian's units and configurations. Each walk goes on
-//! with `etc/docs/drill.md`, a reboot of all servers, and an upgrade from 0.6 or 0.9.
+//! with `etc/docs/drill.md`, a reboot of all servers, and an upgrade from 0.10.
 
 use std::cell::Cell;
 use std::fs;
@@ -48,7 +48,7 @@ fn nginx_and_php_with_cron() {
     super::init(desk, &page, "--mail root");
     super::move_to_three_servers(net, &page);
     super::release_and_roll_back(net, &page);
-    walk.go_on("0.9");
+    walk.go_on("0.10");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn caddy_and_python_with_the_unit_and_a_user() {
     assert!(!succeeds(desk, page.release).contains("WARNING"));
     assert_eq!(pages(desk, "www"), ["second OK"; 3]);
 
-    walk.go_on("0.6");
+    walk.go_on("0.10");
 }
 
 fn start_python_site(walk: &Walk) {

@@ -6,8 +6,8 @@ import socket
 import time
 
 FIELDS = "Connection: close\r\nContent-Type: text/plain\r\nSet-Cookie: a=b;Path=/\r\nAccess-Control-Allow-Origin: *\r\n"
-# Longer than a visitor may wait for a dead server.
-SLOW_SECS = 17
+# Longer than picored needs to find that a server is dead.
+SLOW_SECS = 22
 
 
 class Application(http.server.BaseHTTPRequestHandler):

@@ -47,8 +47,7 @@ fn play(web: Web) {
         sites.wait_for_mark("fra1", site, PAR1, false);
     }
     assert_read_only(&sites);
-    let at_primary = format!("curl -sik --connect-to ::{PAR1}: -d a=1 https://www.example.com/");
-    assert_refused(&sites.at("desk").run(&at_primary));
+    assert_refused(&write_at_primary(&sites));
 
     wait_for("the standby", || (site::dns(sites.at("desk")) == ["203.0.113.10"]).then_some(()));
     par1.run(START_APPS);
@@ -60,6 +59,7 @@ fn play(web: Web) {
     if web != Web::Apache {
         assert!(sites.ask("www", "/", "-d a=1").starts_with("par1 POST"));
     }
+    the_primarys_grant_lapses_only_at_a_boot(&sites);
     par1.run(STOP_APPS);
     assert_read_only(&sites);
     mark(&sites, "par1");
@@ -73,6 +73,27 @@ fn play(web: Web) {
     for host in ["WWW.Example.com", "www.example.com:443"] {
         assert_refused(&sites.ask("www", "/", &format!("-i -d a=1 -H 'Host: {host}'")));
     }
+
+    // The line stays, and so does each server's role, also after a boot.
+    par1.run(START_APPS);
+    for server in [fra1, par1] {
+        server.run("picored uninstall --purge --yes; rm -rf /run/picored*");
+    }
+    assert!(write_at_primary(&sites).contains("par1 POST"));
+    assert_read_only(&sites);
+}
+
+/// No daemon is running.
+fn the_primarys_grant_lapses_only_at_a_boot(sites: &Sites) {
+    let par1 = sites.at("par1");
+    assert!(write_at_primary(sites).contains("par1 POST"));
+    par1.run("mv /run/picored-web /run/before");
+    assert_refused(&write_at_primary(sites));
+    par1.run("mv /run/before /run/picored-web");
+}
+
+fn write_at_primary(sites: &Sites) -> String {
+    sites.at("desk").run(&format!("curl -sik --connect-to ::{PAR1}: -d '' https://www.example.com/"))
 }
 
 fn assert_read_only(sites: &Sites) {

@@ -5,25 +5,48 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use super::PAR1;
 use super::sites::{SERVERS, Sites, Web};
-use super::{PAR1, kill_picored};
 use crate::machines::wait_for;
 use crate::site::{self, FILTER};
 
 const PEERS: [(&str, &str); 2] = [("par1", PAR1), ("nyc1", "192.0.2.5")];
-const WAIT_MAX: Duration = Duration::from_secs(15);
+/// The longest wait for another server's answer, and that for an error.
+const WAIT_MAX: Duration = Duration::from_secs(9);
+const HANG_MAX: Duration = Duration::from_secs(30);
 
 #[test]
 fn nginx_waits_for_a_slow_peer_but_not_for_a_dead_one() {
-    let Some(sites) = Sites::new(Web::Nginx) else { return };
-    hand_over_to(&sites, &PEERS);
-    slow_answers_arrive(&sites);
+    waits_only_for_a_slow_peer(Web::Nginx);
+}
 
-    let (under_way, later) = par1_dies_during_a_get(&sites);
-    for answer in later.iter().chain([&under_way]) {
+#[test]
+fn caddy_waits_for_a_slow_peer_but_not_for_a_dead_one() {
+    waits_only_for_a_slow_peer(Web::Caddy);
+}
+
+#[test]
+fn apache_waits_for_a_slow_peer_but_not_for_a_dead_one() {
+    waits_only_for_a_slow_peer(Web::Apache);
+}
+
+fn waits_only_for_a_slow_peer(web: Web) {
+    let Some(sites) = Sites::new(web) else { return };
+    hand_over_to(&sites, &PEERS);
+    slow_answers_arrive_once(&sites);
+
+    let (under_way, later) = par1_dies_during_requests(&sites);
+    for answer in under_way.iter().chain(&later) {
+        assert!(answer.took < HANG_MAX, "{answer:?}");
+    }
+    assert!(under_way.iter().all(|answer| answer.text.ends_with(" 502")), "{under_way:?}");
+    assert!(!sites.at("nyc1").run("cat /tmp/requests").contains("/last"), "a request was repeated");
+    // Caddy asks a peer before it sends a request.
+    for answer in later.iter().filter(|_| web == Web::Caddy) {
         answer.assert_from("nyc1", WAIT_MAX);
     }
-    assert!(later.iter().any(|answer| answer.took.as_secs() >= 10), "none has met a kept connection");
+    sites.wait_for_mark("fra1", "app", PAR1, false);
+    ask(&sites, "/", "").assert_from("nyc1", WAIT_MAX);
 }
 
 #[test]
@@ -35,22 +58,21 @@ fn a_standby_with_nginx_keeps_no_connection_to_its_primary() {
     });
     hand_over_to(&sites, &PEERS[..1]);
 
-    let (under_way, later) = par1_dies_during_a_get(&sites);
-    under_way.assert_from("fra1", WAIT_MAX);
-    for answer in later {
-        answer.assert_from("fra1", Duration::from_secs(9));
+    for answer in par1_dies(&sites) {
+        assert!(answer.text.ends_with(" 200") && answer.took < WAIT_MAX, "{answer:?}");
     }
 }
 
 #[test]
-fn caddy_waits_for_a_slow_peer_and_sends_nothing_to_a_dead_one() {
-    let Some(sites) = Sites::new(Web::Caddy) else { return };
+fn a_peer_on_which_only_picored_has_stopped_finishes_its_answers() {
+    let Some(sites) = Sites::new(Web::Nginx) else { return };
     hand_over_to(&sites, &PEERS);
-    slow_answers_arrive(&sites);
-
-    for answer in par1_dies(&sites) {
-        answer.assert_from("nyc1", WAIT_MAX);
-    }
+    thread::scope(|scope| {
+        let under_way = scope.spawn(|| ask(&sites, "/last?slow=par1", "-d a=1"));
+        wait_for_requests(&sites, 1);
+        sites.at("par1").run("pkill -x cron; pkill -9 -x picored");
+        under_way.join().expect("it ends").assert_from("par1", Duration::MAX);
+    });
 }
 
 #[derive(Debug)]
@@ -69,7 +91,6 @@ impl Answer {
     }
 }
 
-/// Afterwards no daemon runs, so the web server gets no help.
 fn hand_over_to(sites: &Sites, peers: &[(&str, &str)]) {
     sites.deploy("");
     SERVERS.into_iter().for_each(|server| sites.add_line(server));
@@ -79,27 +100,34 @@ fn hand_over_to(sites: &Sites, peers: &[(&str, &str)]) {
         sites.wait_for_mark("fra1", "app", address, true);
     }
 
-    kill_picored(sites);
-    sites.at("fra1").run("for app in /var/lib/picored-web/apps/*; do touch $app/pass; done");
+    sites.at("fra1").run("picored maint on");
+    sites.wait_for_mark("fra1", "app", "pass", true);
 }
 
-fn slow_answers_arrive(sites: &Sites) {
-    let requests =
-        [("/?slow=par1", ""), ("/write?slow=par1", "-d a=1"), ("/events", "-H 'Accept: text/event-stream'")];
-    for answer in ask_at_once(sites, &requests) {
+fn slow_answers_arrive_once(sites: &Sites) {
+    let requests = [("/read?slow=par1", ""), ("/write?slow=par1", "-d a=1"), ("/events", "")];
+    let answers = ask_at_once(sites, &requests);
+    for answer in &answers {
         answer.assert_from("par1", Duration::MAX);
     }
-    assert_eq!(sites.at("par1").run("grep -c /write /tmp/requests"), "1\n");
+    assert!(answers[2].text.contains("and ends"), "{answers:?}");
+    assert_eq!(sites.at("par1").run("grep -c -e /read -e /write -e /events /tmp/requests"), "3\n");
 }
 
-/// Returns the answer to a GET that par1 has received, and those of [`par1_dies`].
-fn par1_dies_during_a_get(sites: &Sites) -> (Answer, Vec<Answer>) {
+/// Returns the answers to a GET and a POST that par1 has received, and those of [`par1_dies`].
+fn par1_dies_during_requests(sites: &Sites) -> (Vec<Answer>, Vec<Answer>) {
     thread::scope(|scope| {
-        let under_way = scope.spawn(|| ask(sites, "/last?slow=par1", ""));
-        wait_for("the request", || sites.at("par1").try_run("grep /last /tmp/requests").then_some(()));
+        let requests = &[("/last?slow=par1", ""), ("/last?slow=par1", "-d a=1")];
+        let under_way = scope.spawn(|| ask_at_once(sites, requests));
+        wait_for_requests(sites, requests.len());
         let later = par1_dies(sites);
-        (under_way.join().expect("it ends"), later)
+        (under_way.join().expect("they end"), later)
     })
+}
+
+fn wait_for_requests(sites: &Sites, count: usize) {
+    let test = format!("test $(grep -c /last /tmp/requests) = {count}");
+    wait_for("the requests", || sites.at("par1").try_run(&test).then_some(()));
 }
 
 /// Returns the answers to some GETs that begin after its death. The same GETs have just used their connections.

@@ -5,37 +5,26 @@ use crate::providers::show_released_deploy;
 use crate::site::DEPLOY;
 
 #[test]
-fn nginx_loses_no_request_from_0_9() {
-    upgrade(Web::Nginx, "0.9");
+fn nginx_loses_no_request_from_0_10() {
+    upgrade(Web::Nginx, "0.10");
 }
 
 #[test]
-fn nginx_loses_no_request_from_0_8() {
-    upgrade(Web::Nginx, "0.8");
-}
-
-#[test]
-fn nginx_loses_no_request_from_0_7() {
-    upgrade(Web::Nginx, "0.7");
-}
-
-#[test]
-fn nginx_loses_no_request_from_0_6() {
-    upgrade(Web::Nginx, "0.6");
+fn apache_loses_no_request_from_0_10() {
+    upgrade(Web::Apache, "0.10");
 }
 
 #[test]
 #[ignore = "make test-long"]
 fn caddy_loses_no_request() {
-    upgrade(Web::Caddy, "0.6");
-    upgrade(Web::Caddy, "0.9");
+    upgrade(Web::Caddy, "0.10");
 }
 
 #[test]
-fn install_loses_no_request_from_0_9_and_takes_turns_with_deploy() {
+fn install_loses_no_request_from_0_10_and_takes_turns_with_deploy() {
     let install = "for at in 203.0.113.10 198.51.100.7 192.0.2.5; do
         scp /srv/picored/target/static/picored-x86_64 $at:picored && ssh $at ./picored install --yes; echo exit $?; done";
-    let Some(sites) = upgrade_by(install, Web::Nginx, "0.9") else { return };
+    let Some(sites) = upgrade_by(install, Web::Nginx, "0.10") else { return };
 
     let said = sites.under_a_visitor("--http1.1", DEPLOY);
     assert!(!said.contains("write /etc/picored.json"), "{said}");

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::bad_days::{INSTALL, pair};
-use super::stage::{FRA1, PAR1, SERVERS};
+use super::stage::SERVERS;
 use super::terminal::converse;
 use crate::certificates::moving::wait_for_dns;
 use crate::machines::{Machine, wait_for, wait_up_to};
@@ -27,13 +27,10 @@ fn install_and_uninstall_leave_the_files_of_nginx_as_they_were() {
     wait_for_dns(&net, &SERVERS);
 
     // Without a terminal, the line stays.
-    par1.run(&format!("mkdir -p {DROP_INS}; cd {DROP_INS}; touch refuse.conf containers.conf override.conf"));
+    par1.run(&format!("mkdir -p {DROP_INS}; cd {DROP_INS}; touch refuse.conf hand-over.conf override.conf"));
     let with_line = web_files(par1);
     let said = par1.run("cd /; picored uninstall");
-    assert!(
-        said.contains("fra1, par1 stay in DNS") && said.contains(&format!("nginx trust {FRA1}.")),
-        "{said}"
-    );
+    assert!(said.contains("fra1, par1 stay in DNS"), "{said}");
     assert!(said.contains("stays in /etc/nginx/enabled/site, /etc/nginx/nginx.conf."), "{said}");
     assert_eq!(web_files(par1), with_line);
     assert_eq!(par1.run(&format!("ls {DROP_INS}; rm -r {DROP_INS}")), "override.conf\n");
@@ -43,7 +40,7 @@ fn install_and_uninstall_leave_the_files_of_nginx_as_they_were() {
     // The manual asks for this in a location that has error pages of its own.
     fra1.run("echo 'error_page 502 = @picored;' >>/etc/nginx/rules");
     let screen = converse(fra1, "picored uninstall --purge", &TAKE_OUT);
-    assert!(screen.contains(&format!("nginx trust {PAR1}.")) && !screen.contains("WARNING"));
+    assert!(!screen.contains("WARNING"));
 
     for (server, before) in [fra1, par1].into_iter().zip(before) {
         server.run("rm -r /etc/picored-web /etc/picored-acme && nginx -t");

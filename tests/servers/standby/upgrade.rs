@@ -1,25 +1,30 @@
-//! A pair of version 0.9 is upgraded one server at a time, and goes on copying in between.
+//! A pair of a released version is upgraded one server at a time, and goes on copying in between.
 
 use super::stage::{App, FRA1, PAR1, SAVES, Stage};
 use crate::{bare, support};
 
 #[test]
 fn sqlite_is_copied_to_and_from_0_9() {
-    upgrade(App::Sqlite);
+    upgrade(App::Sqlite, "0.9");
 }
 
 #[test]
 fn mariadb_is_copied_to_and_from_0_9() {
-    upgrade(App::MariaDb);
+    upgrade(App::MariaDb, "0.9");
 }
 
 #[test]
 fn postgresql_is_copied_to_and_from_0_9() {
-    upgrade(App::PostgreSql);
+    upgrade(App::PostgreSql, "0.9");
 }
 
-fn upgrade(app: App) {
-    let Some((old, new)) = support::released("0.9").zip(bare::program()) else { return };
+#[test]
+fn sqlite_is_copied_to_and_from_0_10() {
+    upgrade(App::Sqlite, "0.10");
+}
+
+fn upgrade(app: App, version: &str) {
+    let Some((old, new)) = support::released(version).zip(bare::program()) else { return };
     let Some(stage) = Stage::with_program(app, &format!("{FRA1} fra1\n{PAR1} par1"), &old) else { return };
     let [fra1, par1] = ["fra1", "par1"].map(|name| stage.at(name));
     app.sql(fra1, "CREATE VIEW texts AS SELECT text FROM entries;");
@@ -28,7 +33,7 @@ fn upgrade(app: App) {
     entries.extend(stage.write(FRA1, 1));
     par1.run("picored copy web --force");
     let old_saves = format!("cd {SAVES}; find ????-??-??T??-??-?? -type f -exec md5sum {{}} +");
-    let saved_by_0_9 = par1.run(&old_saves);
+    let saved_before = par1.run(&old_saves);
 
     let mut write_and_copy = |primary: &str, standby: &str| {
         for _ in 0..2 {
@@ -52,6 +57,6 @@ fn upgrade(app: App) {
     upgrade("fra1");
     write_and_copy(PAR1, "fra1");
 
-    assert_eq!(par1.run(&old_saves), saved_by_0_9);
+    assert_eq!(par1.run(&old_saves), saved_before);
     assert!(!stage.mails().contains("has lost"), "{}", stage.mails());
 }

@@ -259,7 +259,12 @@ impl World {
     fn end_upkeep(&mut self, index: usize, job: UpkeepJob, input: &str) {
         let result = match job {
             UpkeepJob::Locate => self.locate(index, input),
-            UpkeepJob::WebFiles => Ok(self.nodes[index].update_web_files(self.now).text().into()),
+            UpkeepJob::Peers | UpkeepJob::Release => {
+                Ok(self.nodes[index].update_peers(self.now).as_str().into())
+            }
+            UpkeepJob::WebFiles => {
+                self.nodes[index].update_web_files(self.now).map(|result| result.as_str().into())
+            }
         };
         if let Some(agent) = &mut self.nodes[index].agent {
             agent.handle_upkeep(self.now, job, result.as_deref().map_err(String::as_str));

@@ -51,9 +51,7 @@ impl World {
             for other in self.nodes.iter().filter(|other| other.lacks_relay && is_open(other)) {
                 FailingServer { name: &other.name }.write(&mut output);
             }
-            if self.settings.listed.is_some() || self.nodes.iter().any(|node| node.line.is_some()) {
-                output += WANTS_UPDATES;
-            }
+            output += WANTS_UPDATES;
         }
         let input = What::Input { node: index, life: node.life, input: Input::HandOver(job, output) };
         let takes = if job == HandOverJob::Prove { self.settings.hand_over_test } else { millis(30) };

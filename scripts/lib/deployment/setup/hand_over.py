@@ -15,17 +15,16 @@ def test_all(servers: list[Server], surveys: dict[str, Any]) -> list[str]:
     """Returns the lines for the operator."""
 
     def test(server: Server) -> Any:
+        make_marks(server, surveys[server.name]["plan"])
+        server.call("widen_sandbox")
         return phases.run(server, "web-test", {"node": server.name, "advice": surveys[server.name]})
 
     servers = [server for server in servers if server.name in surveys]
-    at_once(lambda server: make_marks(server, surveys[server.name]["plan"]), servers)
     return list(phases.run(servers[0], "web-report", at_once(test, servers))) if servers else []
 
 
 def make_marks(server: Server, plan: Any) -> None:
     server.call("make_marks", *(plan[key] for key in ("marks", "marks_in_memory") if key in plan))
-    if "container" in plan:
-        server.call("widen_sandbox")
 
 
 def unprotected(status: Any) -> list[str]:

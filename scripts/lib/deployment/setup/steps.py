@@ -281,6 +281,9 @@ class Deployment:
             if survey := self.relay.sites.get(server.name):
                 hand_over.make_marks(server, survey["plan"])
             say(f"{server.name}: {server.go_live(files, work['supervisor'])}")
+        # This may restart picored, so it is done on one server at a time.
+        if survey:
+            server.call("widen_sandbox")
         self.surveys[server.name].files = files
         self.run(server, "number-release")
 

@@ -188,6 +188,9 @@ impl Agent {
         }
         self.operator.overrides.is_restarting = restart;
         self.persist_changes(now);
+        if !restart {
+            self.end_leases();
+        }
         let by_operator = self.operator.asked_for_restart;
         let action = if restart { Action::Restart { by_operator } } else { Action::Exit { code: 0 } };
         self.actions.push_back(action);

@@ -6,10 +6,8 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use rustix::process::{Pid, Signal, kill_process};
-use rustix::time::{ClockId, clock_gettime};
 
 use super::Place;
 use super::network::Network;
@@ -18,8 +16,6 @@ use super::network::Network;
 const PROGRAM_BYTES_MAX: u64 = 1 << 30;
 /// The most bytes after a delimiter that [`Process::find_in_program`] looks at.
 const PIECE_BYTES_MAX: u64 = 200;
-/// The length of a clock tick in `/proc`, which is the same on x86 and on ARM.
-const TICK_MILLIS: u64 = 10;
 
 #[derive(Clone, PartialEq)]
 pub struct Process {
@@ -68,12 +64,10 @@ impl Process {
         Self::all().into_iter().filter(|other| other.parent == self.pid).collect()
     }
 
-    pub fn started_at(&self) -> Option<SystemTime> {
-        // proc(5): the 22nd field, which is the 20th after the name, has the clock ticks since the boot.
-        let stat = fs::read_to_string(self.path("stat")).ok()?;
-        let ticks: u64 = stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()?;
-        let since_boot = Duration::try_from(clock_gettime(ClockId::Boottime)).ok()?;
-        Some(SystemTime::now() - since_boot + Duration::from_millis(ticks * TICK_MILLIS))
+    /// Whether the process's /proc is mounted with `hidepid`, as it is under systemd's `ProtectProc`.
+    pub fn has_restricted_proc(&self) -> bool {
+        let mounts = fs::read_to_string(self.path("mounts")).unwrap_or_default();
+        mounts.lines().any(|mount| mount.contains(" /proc proc ") && mount.contains("hidepid="))
     }
 
     /// The command line, beginning with the program's name.

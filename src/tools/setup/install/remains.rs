@@ -1,20 +1,11 @@
-//! Says what outlasts picored on this server: its address in DNS, and the web server's trust in the other servers.
-//!
-//! `uninstall` removes picored's line from the web server only if the operator agrees. While the line stays, the web
-//! server *trusts* the other servers' addresses: it keeps relaying a CA's challenges to them. If the operator gives up
-//! such an address, its next owner can get a certificate for the site.
-//!
-//! A *leftover* is what remains of picored in one web server's configuration: the line, or files that picored put
-//! there.
+//! Says what outlasts picored on this server: its address in DNS, and picored's line in the web server.
 
 use core::net::IpAddr;
 use core::time::Duration;
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use super::only_server::why_stay;
 use crate::config::{Config, Server};
-use crate::driver::net::advertise;
 use crate::text::alike;
 use crate::tools::lookup::{self, DnsClient};
 use crate::tools::roster;
@@ -73,7 +64,7 @@ impl Remains {
 
     /// Returns a note if certificate renewals still need picored's relay in the web server.
     pub fn about_renewals(&self) -> Option<String> {
-        if self.trusted().is_empty() || !self.has_include_line() {
+        if !self.has_other_servers() || !self.has_include_line() {
             return None;
         }
 
@@ -88,18 +79,6 @@ impl Remains {
         ))
     }
 
-    /// Says what follows from leaving picored's include line in the web server.
-    pub fn about_trust(&self, web_server: &str) -> String {
-        let trusted = Vec::from_iter(self.trusted().iter().map(IpAddr::to_string));
-        if trusted.is_empty() {
-            return format!("{web_server} does not start without the file that the line includes.");
-        }
-        format!(
-            "It makes {web_server} trust {}. If you give up such an address, its next holder can get a certificate for your site.",
-            trusted.join(", ")
-        )
-    }
-
     /// Returns notes that name the files that stay, and say when they can be deleted.
     pub fn about_files(&self) -> Vec<String> {
         let mut our_files = WebServers::installed_folders();
@@ -110,15 +89,21 @@ impl Remains {
             // `traces.written` has the files that picored has put among the operator's own.
             our_files.extend(leftover.traces.written.iter().map(|path| path.display().to_string()));
             if leftover.has_line() {
-                notes.push(leftover.warning(&self.about_trust(&leftover.web_server)));
+                notes.push(leftover.note());
             }
+        }
+        if !notes.is_empty() {
+            let standbys = self.plan.iter().flat_map(HandOverPlan::standby_sites);
+            notes.extend(standbys.map(|site| {
+                format!("Until then, this server refuses writes for {}, because it was a standby.", site.app)
+            }));
         }
         if our_files.is_empty() {
             return notes;
         }
 
         let our_files = our_files.join(" ");
-        // Any note so far warns that a web server still has picored's line. The files must outlast that line.
+        // Any note so far says that a web server still has picored's line. The files must outlast that line.
         notes.push(if !notes.is_empty() {
             format!("Only after that, delete picored's files: {our_files}")
         } else if web_servers.is_fully_read() {
@@ -129,21 +114,13 @@ impl Remains {
         notes
     }
 
-    fn has_include_line(&self) -> bool {
+    pub fn has_include_line(&self) -> bool {
         self.web_servers().leftovers().iter().any(|leftover| leftover.has_line())
     }
 
-    /// The other servers' addresses that the web server's files may trust.
-    fn trusted(&self) -> BTreeSet<IpAddr> {
-        let mut addrs =
-            BTreeSet::from_iter(self.plan.iter().flat_map(|plan| &plan.peers).map(|peer| peer.addr));
-        // Deploy has also stored the addresses from which it saw the other servers connect.
-        addrs.extend(WebServers::learned_addresses());
-        if let Some(config) = &self.config {
-            addrs.extend(config.servers.iter().filter(|server| !is_own(config, server)).flat_map(addresses));
-        }
-        addrs.retain(|addr| !advertise::is_own(*addr));
-        addrs
+    fn has_other_servers(&self) -> bool {
+        self.plan.as_ref().is_some_and(|plan| !plan.peers.is_empty())
+            || self.config.as_ref().is_some_and(|config| config.servers.len() > 1)
     }
 }
 

@@ -8,7 +8,7 @@ use super::sources::Sources;
 use super::terminal::{self, say};
 use super::{include, setup_folder};
 use crate::tools::setup::daemon;
-use crate::tools::web::LineRemoval;
+use crate::tools::web::{LineRemoval, WebServers};
 
 /// The options of `uninstall`: `--yes`, `--leave` and `--purge`.
 #[derive(Debug, PartialEq)]
@@ -41,7 +41,7 @@ pub fn run(removal: &Removal, sources: Sources) -> Result<(), String> {
 
     // Ask for consent. `line` has the edits that take picored's line out of the web server, if they are allowed.
     let may_ask = !removal.is_confirmed && terminal::exists();
-    let line = remains.web_servers().line_removal().filter(|line| is_agreed(line, &remains, may_ask));
+    let line = remains.web_servers().line_removal().filter(|line| is_agreed(line, may_ask));
     if may_ask {
         terminal::confirm("Remove picored from this server?")?;
     }
@@ -77,7 +77,7 @@ pub fn run(removal: &Removal, sources: Sources) -> Result<(), String> {
 
 /// Whether picored's include line may be removed. That needs the operator's consent if it changes their own files. As
 /// with `install`, `--yes` does not give that consent.
-fn is_agreed(line: &LineRemoval, remains: &Remains, may_ask: bool) -> bool {
+fn is_agreed(line: &LineRemoval, may_ask: bool) -> bool {
     if line.edits.is_empty() {
         return true;
     }
@@ -85,7 +85,7 @@ fn is_agreed(line: &LineRemoval, remains: &Remains, may_ask: bool) -> bool {
         return false;
     }
 
-    say(&format!("\n{} has picored's line. {}\n", line.web_server, remains.about_trust(&line.web_server)));
+    say(&format!("\n{} has picored's line.\n", line.web_server));
     line.edits.iter().for_each(|edit| say(&edit.diff));
     terminal::confirm("Take it out?").is_ok()
 }
@@ -97,7 +97,12 @@ fn take_out(shell: &mut Shell, remains: &Remains, line: &LineRemoval) {
         .and_then(|()| include::take_out(shell, remains.config.as_ref(), remains.plan.as_ref(), line));
 
     match result {
-        Ok(()) => say(&format!("Took picored's line out of {name}, and reloaded it.")),
+        Ok(()) => {
+            say(&format!("Took picored's line out of {name}, and reloaded it."));
+            if !remains.has_include_line() {
+                WebServers::remove_marks();
+            }
+        }
         Err(why) => {
             say(&format!("\nWARNING: picored's line could not be taken out of {name}: {why}"));
             say("To try again, run `uninstall` with the program that you downloaded.");

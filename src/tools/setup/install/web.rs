@@ -17,10 +17,8 @@ use crate::tools::web::{
     AppliedUpdate, HandOverPlan, OperatorAdvice, Renewals, WebServers, WebSurvey, WebUpdate,
 };
 
-/// How long the other servers of a pool may take to add a new one to their files. They pause between two updates, for 10 s
-/// and a second for each server.
+/// How long the other servers of a pool may take to put a new one into their marks. They pause for up to 15 s.
 const POOL_PATIENCE: Duration = Duration::from_secs(40);
-const POOL_PATIENCE_PER_SERVER: Duration = Duration::from_secs(1);
 /// The pause between two tests during that wait.
 const POOL_PAUSE: Duration = Duration::from_secs(2);
 
@@ -94,17 +92,17 @@ impl WebFiles {
         self.renewals.is_needed && !self.renewals.renewals.is_empty()
     }
 
-    /// Waits until the other servers of a pool of this size have added this one to their web servers' files. A fault with
-    /// another cause outlasts the wait, and [`Self::report`] shows it.
-    pub fn wait_for_pool(&self, size: usize) {
+    /// Waits until the other servers of a pool have put this one into their marks. A fault with another cause outlasts the
+    /// wait, and [`Self::report`] shows it.
+    pub fn wait_for_pool(&self) {
         let Some(plan) = self.sites() else { return };
         let has_line = !WebServers::find(plan.addr()).users_of_picored().is_empty();
         if !has_line {
             return;
         }
 
-        say("Waiting for the other servers to update their web servers.");
-        let deadline = Instant::now() + POOL_PATIENCE + POOL_PATIENCE_PER_SERVER * size as u32;
+        say("Waiting until the other servers' web servers know this one.");
+        let deadline = Instant::now() + POOL_PATIENCE;
         while Instant::now() < deadline && (hand_over::has_fault() || self.has_relay_fault()) {
             std::thread::sleep(POOL_PAUSE);
         }

@@ -9,7 +9,6 @@ mod datagrams;
 mod entrances;
 mod obstacle;
 mod quic;
-mod sock_diag;
 mod tcp;
 mod watch;
 

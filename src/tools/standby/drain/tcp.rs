@@ -9,7 +9,7 @@ use std::io;
 use std::time::Instant;
 
 use super::obstacle::DrainObstacle;
-use super::sock_diag::{SockDiag, SocketId, Traffic};
+use crate::tools::host::sock_diag::{SockDiag, SocketId, Traffic};
 
 /// The idle time after which a client is taken to have no request under way.
 const IDLE_TIME: Duration = Duration::from_secs(30);
@@ -76,9 +76,9 @@ impl Connections {
             request.handle_traffic(now, traffic);
 
             if self.has_closed && traffic.since_received < IDLE_TIME {
-                result = Err(DrainObstacle::Unclosed(id.client()));
+                result = Err(DrainObstacle::Unclosed(id.remote()));
             } else if !self.has_closed && request.is_under_way(now) {
-                result = Err(DrainObstacle::Request(id.client()));
+                result = Err(DrainObstacle::Request(id.remote()));
             }
         }
         result

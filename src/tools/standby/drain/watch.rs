@@ -10,8 +10,8 @@ use super::datagrams::Capture;
 use super::entrances::{Entrance, Entrances, Ports};
 use super::obstacle::DrainObstacle;
 use super::quic::Flows;
-use super::sock_diag::SockDiag;
 use super::tcp::Connections;
+use crate::tools::host::sock_diag::SockDiag;
 
 /// The connections from before the freeze, in all entrances of one site.
 pub struct ConnectionWatch {

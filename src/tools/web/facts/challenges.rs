@@ -2,6 +2,8 @@
 //!
 //! In a challenge, the CA requests a *token*, a file that the ACME client has written, to see who controls a name.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// The URL path below which the CA requests tokens.
@@ -14,6 +16,9 @@ pub const CHALLENGE_WORD: &str = "acme-challenge";
 pub struct Challenges {
     /// The folders from which the web server serves tokens.
     pub folders: Vec<String>,
+    /// The site's folder for each host name. An ACME client may use it, although the block for port 80 only redirects.
+    #[serde(default)]
+    pub webroots: BTreeMap<String, String>,
     /// Set if the web server also answers challenges in another way, such as by a proxy or with a fixed text.
     pub has_rules: bool,
     /// Set if the web server's container has not started yet, so that nothing is known.

@@ -44,7 +44,7 @@ pub struct SourceAddress {
     /// The address that the connections come from.
     pub addr: IpAddr,
     /// The address that the configuration has for the same server.
-    server: IpAddr,
+    pub server: IpAddr,
 }
 
 /// One server's report on its certificates: the part of the output of `picored __renewals` that the relay is made from.
@@ -58,8 +58,10 @@ pub struct Renewals {
     pub renewals: Vec<Renewal>,
     /// The names that this server shares with others.
     pub names: Vec<String>,
-    /// The addresses at which the relay asks the other servers.
+    /// The fixed addresses at which the relay asks the other servers.
     pub peers: Vec<IpAddr>,
+    /// How many servers the relay can have to ask, whichever members come and go.
+    pub places: usize,
     /// The name of the token that doctor requests to test the relay.
     pub token: String,
 }

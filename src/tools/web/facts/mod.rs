@@ -1,9 +1,10 @@
-//! What a survey finds, and what the web servers' files are made from. Deploy carries it between versions as JSON.
+//! What a survey finds, and what the web servers' files and marks are made from. Deploy carries it between versions as JSON.
 //!
-//! A *survey* collects the facts about one server's sites and web server. `survey` has its type, and `plan` the part of
-//! it that is stored. `challenges` and `trust` are other parts. `learned` has the facts about the other servers, and
-//! `flaw` the faults that a web server's configuration can have.
+//! `survey` has the facts about one server, and `plan` the part of them that is stored. `challenges` and `trust` are other
+//! parts. `learned` and `book` have the facts about the other servers, and `flaw` the faults that a web server's
+//! configuration can have.
 
+pub mod book;
 pub mod challenges;
 pub mod flaw;
 pub mod learned;

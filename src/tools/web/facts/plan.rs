@@ -1,8 +1,4 @@
-//! `plan.json`: what deploy has made the web servers' files from.
-//!
-//! The *plan* lists the sites that this server shares with others. For each it has the host names and the *peers*, the
-//! servers that its visitors can be handed over to. `picored install` writes it too. An *adapter* is picored's code for one
-//! kind of web server.
+//! `plan.json`: the sites that this server shares with others, as `install` or deploy has made the web servers' files for them.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,10 +9,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::book::{Peer, PeerBook};
 use super::challenges::Challenges;
 
 /// This server's sites and their peers. The daemon's children test and mark the sites by it.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct HandOverPlan {
     /// This server's name.
     pub node: String,
@@ -24,10 +21,12 @@ pub struct HandOverPlan {
     pub marks: PathBuf,
     /// The folder in memory in which marks can be set while the disk cannot be written.
     pub marks_in_memory: Option<PathBuf>,
-    /// Set if picored's files for the web server support the tests in which a request is handed over like a visitor's,
-    /// such as the test of the home page. The files that version 0.6 has written do not.
+    /// A hash of the files that were written with this plan. The web server sends that of the files which it has loaded.
+    /// Version 0.10 has written none.
+    pub files_id: Option<String>,
+    /// What the web server can see of this machine.
     #[serde(default)]
-    pub has_real_tests: bool,
+    pub sight: Sight,
     /// The host names that must not be handed over, because the web server's configuration makes that unsafe. They are
     /// stored because the daemon's user may be unable to read that configuration.
     #[serde(default)]
@@ -39,16 +38,14 @@ pub struct HandOverPlan {
     /// upgrade never sets it, so that an existing installation does not suddenly begin to warn.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub has_other_proxy: bool,
-    /// Set if the daemon keeps picored's files current. An upgrade sets it only for a configuration that does not fix all
-    /// servers' addresses, so that an existing installation does not suddenly begin to reload its web server.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    pub is_self_updating: bool,
-    /// The addresses in the web servers' files that may pass to a stranger at any time: those of a server that is given by host
-    /// name, and those of a pool's unlisted members.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub unfixed: BTreeSet<IpAddr>,
-    /// The peers of all sites. The web servers' files number them from 1.
+    /// The fixed addresses at which the relay asks the other servers.
+    #[serde(default)]
+    pub relayed: Vec<IpAddr>,
+    /// The peers of all sites. The file has only those with a fixed address, and [`Self::read_in`] adds the current ones.
     pub peers: Vec<Peer>,
+    /// The peers that a test leaves out, by name.
+    #[serde(skip)]
+    pub left_out: BTreeSet<String>,
     /// The sites that this server shares with at least one peer.
     pub sites: Vec<SharedSite>,
     /// The web server's container, or `None` if the web server runs on the host.
@@ -59,17 +56,21 @@ pub struct HandOverPlan {
     pub copied: Copied,
 }
 
-/// Another server to which visitors can be handed over.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-pub struct Peer {
-    /// The server's name.
-    pub node: String,
-    /// The address at which its web server is reached.
-    pub addr: IpAddr,
+/// What a web server can see of its machine. That decides how a mark can be made to lapse.
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Sight {
+    /// It sees the marks in memory, and the daemon's entry in /proc.
+    #[default]
+    All,
+    /// It sees the marks in memory, but no process of another user.
+    Files,
+    /// It sees only the marks on the disk, because it runs in a container or under SELinux.
+    Disk,
 }
 
 /// An app that this server shares with at least one peer.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct SharedSite {
     pub app: String,
     /// This server's address for the site.
@@ -80,6 +81,9 @@ pub struct SharedSite {
     pub aliases: Vec<String>,
     /// The site's peers, as positions in [`HandOverPlan::peers`].
     pub peers: Vec<usize>,
+    /// How many peers the site can have, whichever members come and go.
+    #[serde(default)]
+    pub places: usize,
     /// Set if only one server of the site is in DNS at a time (`publish_max` is 1).
     #[serde(default)]
     pub has_primary: bool,
@@ -136,8 +140,26 @@ impl HandOverPlan {
         Self::read_in(&Self::folder_of(config))
     }
 
-    /// Reads `plan.json` in this folder. `None` if there is no such file.
+    /// Reads the plan in this folder, with the peers that the marks have now. `None` if there is no plan.
     pub fn read_in(folder: &str) -> Result<Option<Self>, String> {
+        let Some(mut plan) = Self::as_written(folder)? else { return Ok(None) };
+        if let Some(book) = PeerBook::read(&plan.marks).filter(|_| plan.files_id.is_some()) {
+            plan.adopt(&book);
+        }
+        Ok(Some(plan))
+    }
+
+    /// Gives the sites the addresses and the peers that the book has for them.
+    pub fn adopt(&mut self, book: &PeerBook) {
+        for site in &mut self.sites {
+            let Some(current) = book.sites.get(&site.app) else { continue };
+            site.addr = current.addr;
+            site.peers = current.peers.iter().map(|peer| position_in(&mut self.peers, peer)).collect();
+        }
+    }
+
+    /// Reads `plan.json` in this folder. `None` if there is no such file.
+    pub fn as_written(folder: &str) -> Result<Option<Self>, String> {
         let path = format!("{folder}/plan.json");
         let plan = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -152,10 +174,19 @@ impl HandOverPlan {
         self.sites.first().map(|site| site.addr)
     }
 
-    /// The site's peers, each with the number that it has in the web servers' files.
+    /// The site's peers, each with its place in the site's list. The first place is 1.
     pub fn peers_of(&self, site: &SharedSite) -> Vec<(usize, &Peer)> {
-        site.peers.iter().filter_map(|&position| Some((position + 1, self.peers.get(position)?))).collect()
+        let peers = site.peers.iter().filter_map(|&position| self.peers.get(position));
+        (1..).zip(peers).filter(|(_, peer)| !self.left_out.contains(&peer.node)).collect()
     }
+}
+
+/// Returns the peer's position in the list, and appends the peer if it is new.
+pub fn position_in(peers: &mut Vec<Peer>, peer: &Peer) -> usize {
+    peers.iter().position(|known| known == peer).unwrap_or_else(|| {
+        peers.push(peer.clone());
+        peers.len() - 1
+    })
 }
 
 /// The text with which the web server on the server `node` answers a test request, so that the test sees which server

@@ -24,6 +24,12 @@ pub struct WebSurvey {
     pub answer: String,
     /// All addresses of all servers, except those that a stranger may have by now.
     pub servers: Vec<IpAddr>,
+    /// The addresses that the configuration fixes for the other servers.
+    #[serde(default)]
+    pub fixed_senders: Vec<IpAddr>,
+    /// Set if further servers or addresses can appear without a change of the configuration.
+    #[serde(default)]
+    pub is_open: bool,
     /// The public addresses that this server's connections come from.
     pub sources: Vec<IpAddr>,
     /// The IPv4 address at which the web server reaches itself.

@@ -11,7 +11,7 @@
 mod comparison;
 pub mod proof;
 mod selinux;
-mod sites;
+pub mod sites;
 pub mod standby;
 pub mod survey;
 
@@ -93,8 +93,6 @@ fn prove(plan: &HandOverPlan, config: &Path) -> io::Result<String> {
             FailingServer { name }.write(&mut output);
         }
     }
-    if plan.is_self_updating {
-        output.push_str(WANTS_UPDATES);
-    }
+    output.push_str(WANTS_UPDATES);
     Ok(output)
 }

@@ -11,12 +11,9 @@ const BOOLEANS: [&str; 2] = ["httpd_can_network_connect", "httpd_can_network_rel
 /// The advice for a broken hand-over, or `None` unless SELinux is enforcing. `file_system` is [`FILE_SYSTEM`], except
 /// in tests.
 pub fn advice(file_system: &Path) -> Option<&'static str> {
-    // Each file begins with the current value, 0 or 1.
-    let is_on = |path: &str| fs::read(file_system.join(path)).is_ok_and(|value| value.starts_with(b"1"));
-
-    if !is_on("enforce") {
+    if !is_enforcing(file_system) {
         None
-    } else if BOOLEANS.iter().any(|name| is_on(&format!("booleans/{name}"))) {
+    } else if BOOLEANS.iter().any(|name| is_on(&file_system.join("booleans").join(name))) {
         Some(
             "SELinux is enforcing, and may keep the web server from picored's files; see `ausearch -m avc -ts recent`",
         )
@@ -25,6 +22,15 @@ pub fn advice(file_system: &Path) -> Option<&'static str> {
             "SELinux lets the web server reach no other server; run `setsebool -P httpd_can_network_connect 1`",
         )
     }
+}
+
+pub fn is_enforcing(file_system: &Path) -> bool {
+    is_on(&file_system.join("enforce"))
+}
+
+/// Each of SELinux's files begins with the current value, 0 or 1.
+fn is_on(file: &Path) -> bool {
+    fs::read(file).is_ok_and(|value| value.starts_with(b"1"))
 }
 
 #[cfg(test)]

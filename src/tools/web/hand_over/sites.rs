@@ -1,8 +1,7 @@
-//! Works out from picored's configuration which sites this server shares with others, for the hand-over's *plan*.
+//! Works out from picored's configuration which sites this server shares with others, and which peers each has.
 //!
-//! Each site gets its host names and its *peers*, the servers that its visitors can be handed over to. With fra1, par1 and
-//! lon1 in the file, the peers of par1 are lon1 and then fra1. This file does no I/O, and `survey` adds what the web server
-//! shows. `own` is this server's entry in the configuration.
+//! With fra1, par1 and lon1 in the file, the peers of par1 are lon1 and then fra1. This file does no I/O. `own` is this
+//! server's entry in the configuration.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -10,35 +9,28 @@ use std::collections::BTreeSet;
 use crate::check::redirect;
 use crate::config::{Config, Server};
 use crate::safety::{AppPolicy, Waiver};
-use crate::tools::web::facts::plan::{Copied, HandOverPlan, Peer, SharedSite};
+use crate::tools::lookup;
+use crate::tools::web::facts::book::{Peer, SitePeers};
+use crate::tools::web::facts::plan::{HandOverPlan, SharedSite, position_in};
 use crate::tools::web::marks::{MARKS, MARKS_IN_MEMORY};
 use crate::tools::web::names::names_of_app;
-use crate::tools::{lookup, roster};
 
 /// The most peers that one site can have. nginx allows a request only ten internal redirects, and trying a peer takes
 /// one.
-const PEERS_MAX: usize = 4;
+pub const PEERS_MAX: usize = 4;
 
-/// The part of the plan that follows from picored's configuration. The facts about the web server are left empty.
-/// `former` are the peers in the installed plan.
-pub fn plan(config: &Config, own: &Server, former: &[Peer]) -> HandOverPlan {
+/// The part of the plan that follows from picored's configuration, and not from the members of the moment. The facts about
+/// the web server are left empty.
+pub fn plan(config: &Config, own: &Server) -> HandOverPlan {
     let mut plan = HandOverPlan {
         node: own.name.to_string(),
         marks: MARKS.into(),
         marks_in_memory: Some(MARKS_IN_MEMORY.into()),
-        has_real_tests: true,
-        forbidden: Vec::new(),
         is_waived: config.agent.safety.without.contains(&Waiver::HandOver),
-        has_other_proxy: false,
-        is_self_updating: !roster::is_fixed(config),
-        unfixed: unfixed_addresses(config),
-        peers: Vec::new(),
-        sites: Vec::new(),
-        container: None,
-        copied: Copied::default(),
+        ..HandOverPlan::default()
     };
     let mut taken = BTreeSet::new();
-    add_sites(&mut plan, config, own, former, &mut taken);
+    add_sites(&mut plan, config, own, &mut taken);
 
     // An alias is a name with or without `www`. A site gets it unless another has it already.
     for site in &mut plan.sites {
@@ -48,20 +40,18 @@ pub fn plan(config: &Config, own: &Server, former: &[Peer]) -> HandOverPlan {
     plan
 }
 
-/// The addresses of the servers that the file does not fix. Those of an absent server are not in the web servers' files.
-fn unfixed_addresses(config: &Config) -> BTreeSet<IpAddr> {
-    let unfixed = config.servers.iter().filter(|server| server.host.is_some() || !server.is_listed);
-    unfixed.filter(|server| !server.is_absent).flat_map(roster::all_addresses).collect()
+/// This server's address for the app, and its peers among the servers of the moment. `former` are those of the last time.
+pub fn current_peers(config: &Config, own: &Server, former: &[Peer], app: &str) -> Option<SitePeers> {
+    // An absent server gets no visitors, so it only fills a place that is left.
+    let mut others = Vec::from_iter(ring(config, own));
+    others.sort_by_key(|other| other.is_absent);
+    let peers =
+        others.iter().filter_map(|other| as_absent_peer(other, former, app).or(as_peer(own, other, app)));
+    Some(SitePeers { addr: own_address(own, app)?, peers: best(config, app, peers.collect()) })
 }
 
-/// Adds a site for each app that has both host names and peers. `taken` collects the names that belong to an app.
-fn add_sites(
-    plan: &mut HandOverPlan,
-    config: &Config,
-    own: &Server,
-    former: &[Peer],
-    taken: &mut BTreeSet<String>,
-) {
+/// Adds a site for each app that has host names, and can have peers. `taken` collects the names that belong to an app.
+fn add_sites(plan: &mut HandOverPlan, config: &Config, own: &Server, taken: &mut BTreeSet<String>) {
     // A host name belongs to only one app: the one whose handler updates its DNS records, or else the first that checks
     // it. `managed` lists the DNS names that handlers update, each with its handler.
     let managed = lookup::managed(config);
@@ -69,16 +59,20 @@ fn add_sites(
     // `false` sorts first, so the apps with such a handler get their names first.
     apps.sort_by_key(|(app, _)| !managed.iter().any(|name| name.handler.has_app(app)));
 
-    for (app, addresses) in apps {
+    for (app, _) in apps {
         let mut names = Vec::from_iter(names_of_app(config, app));
         names.retain(|name| is_covered(config, app, name) && !taken.contains(name));
         taken.extend(names.iter().cloned());
-        let peers = peers_for(config, own, former, app);
-        // The app's address on this server. IPv4 is preferred.
-        let Some(&addr) = addresses.iter().min_by_key(|addr| addr.is_ipv6()) else { continue };
+        let Some(addr) = own_address(own, app) else { continue };
 
-        if !names.is_empty() && !peers.is_empty() {
-            let peers = peers.into_iter().map(|peer| position_in(&mut plan.peers, peer)).collect();
+        let fixed = ring(config, own).filter(|other| other.is_fixed());
+        let peers = best(config, app, fixed.filter_map(|other| as_peer(own, other, app)).collect());
+        let named = ring(config, own).filter(|other| other.host.is_some() && other.serves(app));
+        let places =
+            if config.agent.safety.is_pool { PEERS_MAX } else { PEERS_MAX.min(peers.len() + named.count()) };
+
+        if !names.is_empty() && places > 0 {
+            let peers = peers.iter().map(|peer| position_in(&mut plan.peers, peer)).collect();
             let policy = policy_of(config, app);
             plan.sites.push(SharedSite {
                 app: app.to_string(),
@@ -86,6 +80,7 @@ fn add_sites(
                 names,
                 aliases: Vec::new(),
                 peers,
+                places,
                 has_primary: policy.is_some_and(AppPolicy::has_primary),
                 only_writer: policy
                     .filter(|policy| policy.has_read_only_standby())
@@ -105,18 +100,19 @@ fn is_covered(config: &Config, app: &str, name: &str) -> bool {
         && !apps.any(|app| app.check.names.untested.contains(&name.into()))
 }
 
-/// The app's peers, the best first. The servers in the app's setting `prefer` come first, in that order. The others
-/// follow in the order of the configuration, beginning after this server and wrapping around at the end.
-fn peers_for(config: &Config, own: &Server, former: &[Peer], app: &str) -> Vec<Peer> {
-    let ring = config.servers.iter().cycle().skip_while(|server| server.name != own.name);
-    let others = ring.skip(1).take(config.servers.len() - 1);
-    // An absent server gets no visitors, so it only fills a place that is left. The site thus keeps its files meanwhile.
-    let mut others = Vec::from_iter(others);
-    others.sort_by_key(|other| other.is_absent);
-    let mut peers = Vec::from_iter(
-        others.iter().filter_map(|other| as_absent_peer(other, former, app).or(as_peer(own, other, app))),
-    );
+/// The app's address on this server. IPv4 is preferred.
+fn own_address(own: &Server, app: &str) -> Option<IpAddr> {
+    own.addresses(app).iter().copied().min_by_key(IpAddr::is_ipv6)
+}
 
+/// The other servers in the order of the configuration, beginning after this server and wrapping around at the end.
+fn ring<'a>(config: &'a Config, own: &'a Server) -> impl Iterator<Item = &'a Server> {
+    let ring = config.servers.iter().cycle().skip_while(|server| server.name != own.name);
+    ring.skip(1).take(config.servers.len() - 1)
+}
+
+/// The best of these peers. The servers in the app's setting `prefer` come first, and the others keep their order.
+fn best(config: &Config, app: &str, mut peers: Vec<Peer>) -> Vec<Peer> {
     if let Some(backup) = policy_of(config, app).and_then(|policy| policy.backup.as_ref()) {
         peers.sort_by_key(|peer| {
             backup.prefer.iter().position(|name| **name == *peer.node).unwrap_or(usize::MAX)
@@ -126,8 +122,7 @@ fn peers_for(config: &Config, own: &Server, former: &[Peer], app: &str) -> Vec<P
     peers
 }
 
-/// An absent server keeps its former address. DNS may give none, and a site without peers would lose its rules, such as the
-/// one that makes a standby refuse writes.
+/// An absent server keeps its former address, so that it is still a tested peer when it returns there.
 fn as_absent_peer(other: &Server, former: &[Peer], app: &str) -> Option<Peer> {
     if !other.is_absent || !other.serves(app) {
         return None;
@@ -145,12 +140,4 @@ fn as_peer(own: &Server, other: &Server, app: &str) -> Option<Peer> {
 /// The app's settings for the safety rules, which say whether it has a primary and standbys.
 fn policy_of<'a>(config: &'a Config, app: &str) -> Option<&'a AppPolicy> {
     config.agent.apps.iter().find(|other| *other.check.name == *app).map(|settings| &settings.policy)
-}
-
-/// Returns the peer's position in the list, and appends the peer if it is new.
-fn position_in(peers: &mut Vec<Peer>, peer: Peer) -> usize {
-    peers.iter().position(|known| *known == peer).unwrap_or_else(|| {
-        peers.push(peer);
-        peers.len() - 1
-    })
 }

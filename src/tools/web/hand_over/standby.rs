@@ -36,13 +36,12 @@ impl Writes {
 /// primary of read-only standbys.
 pub fn test(plan: &HandOverPlan, site: &SharedSite) -> Option<Writes> {
     // `only_writer` is set only if the site's standbys are read-only. Otherwise there is nothing to test.
-    let Some(writer) = &site.only_writer else {
+    if site.only_writer.is_none() {
         return if site.has_primary { Some(Writes::Taken) } else { None };
-    };
-    // The primary is not tested. `writer` is the primary that the configuration names, but a promotion may have changed the
-    // roles. So a server that is marked read-only is tested in any case.
-    let seems_primary = *writer == plan.node || plan.is_marked_primary(site);
-    if seems_primary && !plan.is_marked_read_only(site) {
+    }
+    // The primary is not tested. A promotion may have changed the roles, so a server that is marked read-only is tested
+    // in any case.
+    if plan.seems_to_take_writes(site) && !plan.is_marked_read_only(site) {
         return None;
     }
 

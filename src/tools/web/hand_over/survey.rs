@@ -9,7 +9,7 @@ use std::fs;
 use std::net::UdpSocket;
 use std::path::Path;
 
-use super::sites;
+use super::{selinux, sites};
 use crate::config::{Config, Server};
 use crate::driver::disk::paths::CONFIG_DEFAULT;
 use crate::driver::net::advertise;
@@ -19,11 +19,11 @@ use crate::tools::roster::{self, all_addresses};
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::challenges::Challenges;
 use crate::tools::web::facts::flaw::Flaw;
-use crate::tools::web::facts::plan::{Container, HandOverPlan, SharedSite, answer_of};
+use crate::tools::web::facts::plan::{Container, HandOverPlan, SharedSite, Sight, answer_of};
 use crate::tools::web::facts::survey::{CHOICE_FILE, WebSurvey};
 use crate::tools::web::facts::trust::Trust;
 use crate::tools::web::names::https_checks;
-use crate::tools::web::render::relay;
+use crate::tools::web::renewals;
 use crate::tools::web::servers::WebServers;
 use crate::view::is_private;
 
@@ -49,24 +49,28 @@ impl WebSurvey {
 fn survey(config: &Config, choose: &dyn Fn(&str) -> Option<bool>) -> Option<WebSurvey> {
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
     let stored = HandOverPlan::read_in(FOLDER).unwrap_or_default();
-    let mut plan = sites::plan(config, own, stored.as_ref().map_or(&[], |stored| &stored.peers));
-    if plan.sites.is_empty() && !Path::new(FOLDER).exists() && !plan.is_self_updating {
+    let mut plan = sites::plan(config, own);
+    // The relay reads the marks too, so a server that needs only the relay also has a plan.
+    if plan.sites.is_empty()
+        && !Path::new(FOLDER).exists()
+        && renewals::relay_addresses(config, own).is_none()
+    {
         return None;
     }
 
     let web_servers = WebServers::find(plan.addr());
     let caveat = if plan.sites.is_empty() { None } else { web_servers.caveat() };
-    // The updates are on from the first files that picored writes, and an upgrade keeps them as they are.
-    let has_files = stored.is_some() || Path::new(relay::FOLDER).exists();
-    let is_upgrade = has_files && Path::new(CONFIG_DEFAULT).exists();
-    plan.is_self_updating |= !is_upgrade || stored.as_ref().is_some_and(|stored| stored.is_self_updating);
     describe_web_server(&mut plan, stored, &web_servers);
+    plan.sight = sight(&plan, &web_servers);
 
     let ca_files = Vec::from_iter(plan.sites.iter().map(|site| ca_file(config, site)));
     let local = local_address(own, &plan);
+    let fixed = config.servers.iter().filter(|server| server.is_fixed() && server.name != own.name);
     let mut survey = WebSurvey {
         answer: answer_of(&own.name),
         servers: config.servers.iter().filter(|server| !server.is_absent).flat_map(all_addresses).collect(),
+        fixed_senders: fixed.flat_map(all_addresses).collect(),
+        is_open: !roster::is_fixed(config),
         sources: plan.peers.iter().filter_map(|peer| source_towards(peer.addr)).collect(),
         local,
         challenges: match &plan.container {
@@ -104,11 +108,21 @@ fn add_advice(survey: &mut WebSurvey, config: &Config, web_servers: &WebServers)
 
 /// The address at which the web server can send a request to itself. It is one of this server's IPv4 addresses that a
 /// network interface really has, or else 127.0.0.1. A container always gets 127.0.0.1, because it does not have the
-/// host's addresses.
+/// host's addresses. So does a server whose address changes.
 fn local_address(own: &Server, plan: &HandOverPlan) -> IpAddr {
     match all_addresses(own).find(|addr| addr.is_ipv4() && advertise::is_own(*addr)) {
-        Some(addr) if plan.container.is_none() => addr,
+        Some(addr) if plan.container.is_none() && own.host.is_none() => addr,
         _ => Ipv4Addr::LOCALHOST.into(),
+    }
+}
+
+fn sight(plan: &HandOverPlan, web_servers: &WebServers) -> Sight {
+    if plan.container.is_some() || selinux::is_enforcing(selinux::FILE_SYSTEM.as_ref()) {
+        Sight::Disk
+    } else if web_servers.sees_no_other_processes() {
+        Sight::Files
+    } else {
+        Sight::All
     }
 }
 

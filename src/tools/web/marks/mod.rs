@@ -5,11 +5,14 @@
 //! work (`links`). The daemon's child creates the file while the mark is to be set (`setting`). The web server follows
 //! the link, so it finds the mark only if both parts exist. picored's tools look in the same way (`reading`).
 //!
-//! For example, the marks `pass` and `192.0.2.2` together send all visitors to the *peer* (the other server) with that
-//! address. The marks in `absent` belong to no site, and need no link.
+//! For example, the marks `pass` and `192.0.2.2` together send all visitors to the peer with that address.
+//!
+//! The web server also reads the other servers' addresses from marks (`addresses`). Leases and grants are marks that lapse
+//! (`lapsing`).
 
-mod absent;
+mod addresses;
 mod files;
+mod lapsing;
 mod links;
 mod reading;
 mod setting;
@@ -19,7 +22,12 @@ use std::path::PathBuf;
 
 use super::facts::plan::HandOverPlan;
 use crate::safety::hand_over::Mark;
-pub use absent::{ABSENT_FOLDER, marked_absent, write_absent};
+pub use addresses::{SPELLING_PATTERN, SPELLINGS, in_url, keep_only_relay, write_book};
+pub use files::as_owner;
+pub use lapsing::{
+    ANY_APP, Leases, grant_for_good, grants_in_memory, grants_on_disk, has_lease, is_granted, leases,
+    write_leases,
+};
 pub use links::{had_line, has_ever_worked, link, unlink_unknown_names, was_reached};
 pub use reading::{NameMarks, is_out_without, is_primary_for_anyone, of_name, passes_to};
 pub use setting::write;

@@ -10,7 +10,9 @@ use std::path::Path;
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 
-use super::{MARKS, MARKS_IN_MEMORY, OUT, PASS, PRIMARY_FOLDER, READ_ONLY_FOLDER, WRITES, links_folder};
+use super::{
+    MARKS, MARKS_IN_MEMORY, OUT, PASS, PRIMARY_FOLDER, READ_ONLY_FOLDER, WRITES, is_granted, links_folder,
+};
 use crate::text::typed;
 use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 
@@ -24,7 +26,7 @@ pub struct NameMarks {
     pub passes_writes: bool,
     /// Set if all requests of visitors are handed over to a peer.
     pub passes_all: bool,
-    /// The first peer that may get the name's visitors, by the number that it has in the web server's files.
+    /// The first peer that may get the name's visitors, by its place in the site's list.
     pub peer: Option<usize>,
 }
 
@@ -33,7 +35,8 @@ pub fn of_name(plan: &HandOverPlan, site: &SharedSite, name: &str) -> NameMarks 
     let has = |entry: &str| links_folder(plan, name).join(entry).is_file();
     let peer = plan.peers_of(site).into_iter().find(|(_, peer)| has(&peer.addr.to_string()));
     NameMarks {
-        is_read_only: plan.is_marked_read_only(site),
+        is_read_only: plan.is_marked_read_only(site)
+            || (site.only_writer.is_some() && !is_granted(plan, &site.app)),
         is_out: has(OUT),
         passes_writes: has(WRITES),
         passes_all: has(PASS),
@@ -61,6 +64,11 @@ impl HandOverPlan {
     /// Whether the daemon has marked this server as the site's primary.
     pub fn is_marked_primary(&self, site: &SharedSite) -> bool {
         self.marks.join("apps").join(PRIMARY_FOLDER).join(&site.app).is_file()
+    }
+
+    /// Whether the site has no read-only standbys, or the configuration or the daemon makes this server its primary.
+    pub fn seems_to_take_writes(&self, site: &SharedSite) -> bool {
+        site.only_writer.as_ref().is_none_or(|writer| *writer == self.node) || self.is_marked_primary(site)
     }
 }
 

@@ -12,19 +12,19 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use super::files::{keep_only, set_file, set_link};
-use super::{ANY_NAME, PRIMARY_FOLDER, READ_ONLY_FOLDER, file_names};
+use super::{ANY_NAME, PRIMARY_FOLDER, READ_ONLY_FOLDER, file_names, lapsing};
 use crate::control::children::marks::{MarksMessage, SiteMarks};
 use crate::safety::hand_over::Mark;
 use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 
 /// One folder in `apps/`, such as that of a site or [`READ_ONLY_FOLDER`].
-pub(super) struct MarkFolder<'a> {
+struct MarkFolder<'a> {
     /// The folder's name. For a site, it is the app's name.
-    pub name: &'a str,
+    name: &'a str,
     /// All marks that can be set in this folder.
-    pub possible: Vec<String>,
+    possible: Vec<String>,
     /// The marks that should be set now.
-    pub wanted: Vec<String>,
+    wanted: Vec<String>,
 }
 
 /// Sets the marks that the daemon asks for, and clears the others.
@@ -38,12 +38,15 @@ pub fn write(plan: &HandOverPlan, message: MarksMessage<'_>) -> io::Result<()> {
         let _ = folder.write_to_memory(plan);
     }
 
+    let writable = message.sites().filter(|marks| !marks.is_read_only);
+    let granted = lapsing::grant(plan, &Vec::from_iter(writable.map(|marks| marks.app)));
+
     // `running` leads to the daemon's entry in /proc, so it dangles once the daemon is gone. Apache then ignores the marks.
     let mut result = set_link(&plan.marks.join("running"), format!("/proc/{}/stat", parent_id()).as_ref());
     for folder in &folders {
         result = folder.put_into_effect(plan).and(result);
     }
-    result
+    result.and(granted)
 }
 
 impl<'a> MarkFolder<'a> {
@@ -82,7 +85,7 @@ impl<'a> MarkFolder<'a> {
     }
 
     /// Makes the folder in memory contain exactly the wanted marks.
-    pub fn write_to_memory(&self, plan: &HandOverPlan) -> io::Result<()> {
+    fn write_to_memory(&self, plan: &HandOverPlan) -> io::Result<()> {
         let Some(folder) = self.in_memory(plan) else { return Ok(()) };
 
         fs::create_dir_all(&folder)?;
@@ -93,7 +96,7 @@ impl<'a> MarkFolder<'a> {
     }
 
     /// Writes the folder on the disk. A failure does no harm if the marks in memory have had the wanted effect.
-    pub fn put_into_effect(&self, plan: &HandOverPlan) -> io::Result<()> {
+    fn put_into_effect(&self, plan: &HandOverPlan) -> io::Result<()> {
         self.write_to_disk(plan).or_else(|error| if self.is_in_effect(plan) { Ok(()) } else { Err(error) })
     }
 

@@ -1,19 +1,19 @@
-//! The values that the hand-over's templates of all web servers have.
+//! The values that the templates of all web servers have. None of them changes when a member comes or goes.
 //!
-//! The values are one JSON object, and a template refers to them by key. A list of objects is a list of *rows*, for each of
-//! which the template repeats some lines. A *peer* is a server that this one hands visitors over to, and a *sender* is one
-//! that may hand visitors over to this one.
+//! A *sender* is a server that may hand visitors over to this one.
 
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::relay::{RelayInput, TIMEOUT_SECS, in_url};
-use super::template::{merged, only_if, rows};
+use super::relay::{RelayInput, TIMEOUT_SECS};
+use super::template::{merged, only_if, places};
+use crate::tools::web::facts::book::Peer;
 use crate::tools::web::facts::learned::Learned;
-use crate::tools::web::facts::plan::SharedSite;
+use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 use crate::tools::web::facts::survey::{CHOICE_FILE, WebSurvey};
-use crate::tools::web::marks::{ABSENT_FOLDER, ANY_NAME, READ_ONLY_FOLDER};
+use crate::tools::web::marks::{self, ANY_APP, ANY_NAME, READ_ONLY_FOLDER};
 
 /// The source address of a request that nginx sends to itself, as it does to try the peers after its application has
 /// failed. It is an arbitrary loopback address, so nginx can recognize such a request. 127.0.0.1 would not do, because a
@@ -28,11 +28,13 @@ pub const ODD: &str = "[13579bdf]";
 const EVEN: &str = "[^13579bdf]";
 /// The most idle connections that are kept for one name and one peer.
 pub const KEPT_MAX: usize = 32;
+/// The most peers to which nginx and Apache keep connections. Each needs a pool for each host name.
+const POOLED_MAX: usize = 8;
 /// How long an idle connection to a peer is kept.
 pub const IDLE_SECS: usize = 10;
 /// The value of the `Retry-After` header with which a read-only standby refuses a write.
 const RETRY_AFTER_SECS: usize = 30;
-/// The longest regular expression for the servers' addresses, in bytes. nginx reads at most 4,096 bytes of a parameter,
+/// The longest regular expression for a list of addresses or names, in bytes. nginx reads at most 4,096 bytes of a parameter,
 /// and the templates add up to 500. Apache's limit is higher: PCRE compiles a pattern into at most 64 KiB.
 const PATTERN_BYTES_MAX: usize = 3_500;
 
@@ -40,6 +42,7 @@ const PATTERN_BYTES_MAX: usize = 3_500;
 pub type Rendered = Vec<(&'static str, String)>;
 
 /// The input from which one server's files for the hand-over are rendered, for each kind of web server.
+#[derive(Clone, Copy)]
 pub struct HandOverInput<'a> {
     /// What was found on this server: its sites, their peers, and the web server's settings.
     pub own: &'a WebSurvey,
@@ -49,36 +52,44 @@ pub struct HandOverInput<'a> {
     pub relay: &'a RelayInput,
     /// The folder that the files will be in.
     pub folder: &'a str,
+    /// The hash of the files, which the web server sends in its answer to a test.
+    pub files_id: &'a str,
 }
 
 impl HandOverInput<'_> {
-    /// The files that belong to no single web server: the text with which this server answers a test, the list of its
-    /// sites (`plan.json`), the trusted certificates, and the operator's choice of the hand-over.
+    /// The files that belong to no single web server: the text with which this server answers a test, the trusted
+    /// certificates, and the operator's choice of the hand-over.
     pub fn common_files(&self) -> Rendered {
-        let WebSurvey { answer, plan, trust, wants_hand_over, .. } = self.own;
-        let plan = serde_json::to_string_pretty(plan).unwrap_or_default() + "\n";
-
-        let mut files = vec![("answer", answer.clone()), ("plan.json", plan)];
-        if let Some(pem) = trust.private() {
-            files.push(("private.pem", pem.into()));
-        }
-        if let Some(pem) = trust.copy() {
-            files.push(("bundle.pem", pem.into()));
-        }
-        if let Some(is_wanted) = *wants_hand_over {
+        let mut files = self.certificate_files();
+        files.push(("answer", self.own.answer.clone()));
+        if let Some(is_wanted) = self.own.wants_hand_over {
             let choice = if is_wanted { "yes\n" } else { "no\n" };
             files.push((CHOICE_FILE, choice.into()));
         }
         files
     }
 
+    /// The files with the trusted certificates, unless the web server uses the system's.
+    pub fn certificate_files(&self) -> Rendered {
+        let trust = &self.own.trust;
+        let files = [("private.pem", trust.private()), ("bundle.pem", trust.copy())];
+        files.into_iter().filter_map(|(name, pem)| Some((name, pem?.into()))).collect()
+    }
+
+    /// The text of `plan.json`.
+    pub fn plan_file(&self) -> String {
+        let (files_id, relayed) = (Some(self.files_id.into()), self.relay.peers.clone());
+        let plan = HandOverPlan { files_id, relayed, ..self.own.plan.clone() };
+        serde_json::to_string_pretty(&plan).unwrap_or_default() + "\n"
+    }
+
     /// Adds the common values to those of one web server. `only_if` makes a value with which a template keeps or drops
     /// some lines.
     pub fn values(&self, own_values: Value) -> Value {
-        let Self { own, folder, .. } = *self;
-        let patterns = self.server_patterns();
+        let Self { own, folder, files_id, .. } = *self;
         let common = json!({
             "folder": folder,
+            "files_id": files_id,
             "marks": own.plan.marks,
             "answer": own.answer,
             "port": self.port(),
@@ -87,24 +98,22 @@ impl HandOverInput<'_> {
             "standbys": only_if(own.plan.sites.iter().any(|site| site.only_writer.is_some())),
             "read_only": format!("apps/{READ_ONLY_FOLDER}"),
             "any_name": ANY_NAME,
-            // Whether a sender's address may pass to a stranger, and the folder in which it is then marked.
-            "unfixed": only_if(!own.plan.unfixed.is_empty()),
-            "absent": format!("apps/{ABSENT_FOLDER}"),
+            "guarded": self.guarded(),
+            "grants": marks::grants_on_disk(&own.plan),
+            "grants_in_memory": marks::grants_in_memory(&own.plan),
             "retry_after": RETRY_AFTER_SECS,
             "read_only_text": "This site is read-only for now, so nothing was saved. Please try again later.",
             "ca_file": self.ca_file(),
-            "senders": self.senders().join(" "),
-            "servers": self.servers().join(" "),
-            // The first pattern is enough for about 200 addresses. The templates repeat their tests for the others.
-            "servers_pattern": patterns[0],
-            "more_servers": rows("more_pattern", &patterns[1..]),
-            "peers": self.peers(),
-            "attempts": attempts(&self.peers()),
+            "private_ca": only_if(own.trust.private().is_some()),
+            "places": self.places(),
+            "attempts": attempts(&self.places()),
+            // The relay's rules, if picored's line is to bring them too.
+            "relays": only_if(self.relay.is_in_line),
             "test_visitor": TEST_VISITOR,
             "timeout": TIMEOUT_SECS,
             "idle": IDLE_SECS,
         });
-        merged(&common, own_values)
+        merged(&merged(&self.relay.values, common), own_values)
     }
 
     /// The port at which the web server itself listens for HTTPS.
@@ -124,48 +133,60 @@ impl HandOverInput<'_> {
         }
     }
 
-    /// The addresses that may hand a request over to this server: those of all servers in the configuration, and those
-    /// from which deploy has seen them connect. The web servers refuse an empty list, so [`HOP`] stands in if there are
-    /// none.
-    pub fn senders(&self) -> Vec<String> {
-        let sources = self.learned.sources.iter().map(|source| &source.addr);
-        let mut senders =
-            BTreeSet::from_iter(self.own.servers.iter().chain(sources).map(ToString::to_string));
-        senders.retain(|addr| addr != "127.0.0.1" && addr != "::1");
-        if senders.is_empty() { vec![HOP.into()] } else { Vec::from_iter(senders) }
-    }
-
-    /// The senders and the loopback addresses.
-    pub fn servers(&self) -> Vec<String> {
-        [vec!["127.0.0.1".into(), "::1".into()], self.senders()].concat()
-    }
-
-    /// Regular expressions that together match the addresses of [`Self::servers`]. There is at least one.
-    pub fn server_patterns(&self) -> Vec<String> {
-        let mut patterns: Vec<String> = Vec::new();
-        for addr in self.servers().iter().map(|addr| escaped(addr)) {
-            match patterns.last_mut() {
-                Some(last) if last.len() + addr.len() < PATTERN_BYTES_MAX => *last += &format!("|{addr}"),
-                _ => patterns.push(addr),
-            }
-        }
-        patterns
-    }
-
-    /// The peers' addresses, as they are written in a URL.
-    pub fn hosts(&self) -> Vec<String> {
-        self.own.plan.peers.iter().map(|peer| in_url(peer.addr)).collect()
-    }
-
-    /// The template's rows for the peers, numbered from 1.
-    pub fn peers(&self) -> Vec<Value> {
-        let numbered = self.own.plan.peers.iter().zip(1..);
-        numbered
-            .map(
-                |(peer, number)| json!({ "number": number, "address": peer.addr, "host": in_url(peer.addr) }),
-            )
+    /// The addresses that the configuration fixes for the other servers, and those from which deploy has seen these connect.
+    pub fn fixed_senders(&self) -> Vec<IpAddr> {
+        let fixed = &self.own.fixed_senders;
+        let sources = self.learned.sources.iter().filter(|source| fixed.contains(&source.server));
+        let senders = BTreeSet::from_iter(fixed.iter().copied().chain(sources.map(|source| source.addr)));
+        // A tunnel on this machine brings visitors from there.
+        senders
+            .into_iter()
+            .filter(|addr| *addr != Ipv4Addr::LOCALHOST && *addr != Ipv6Addr::LOCALHOST)
             .collect()
     }
+
+    /// The peers to which connections can be kept, because their addresses are fixed.
+    pub fn pooled(&self) -> &[Peer] {
+        let peers = &self.own.plan.peers;
+        &peers[..peers.len().min(POOLED_MAX)]
+    }
+
+    /// The template's rows for the places in the sites' lists of peers.
+    pub fn places(&self) -> Vec<Value> {
+        let sites = self.own.plan.sites.iter();
+        places(sites.map(|site| site.places.max(site.peers.len())).max().unwrap_or_default())
+    }
+
+    /// Whether unknown host names need a grant too, because all sites have read-only standbys.
+    pub fn guards_all_names(&self) -> bool {
+        self.own.plan.sites.iter().all(|site| site.only_writer.is_some())
+    }
+
+    /// The template's rows for the host names that take writes only with a grant. The last row that matches counts.
+    fn guarded(&self) -> Vec<Value> {
+        let mut rows = Vec::new();
+        if self.guards_all_names() {
+            rows.push(json!({ "pattern": ".*", "grant": ANY_APP }));
+        }
+        for site in self.own.plan.sites.iter().filter(|site| site.only_writer.is_some()) {
+            rows.extend(
+                patterns(site.all_names()).iter().map(|names| json!({ "pattern": names, "grant": site.app })),
+            );
+        }
+        rows
+    }
+}
+
+/// Regular expressions that together match these texts, each short enough for a web server.
+pub fn patterns(texts: impl IntoIterator<Item: ToString>) -> Vec<String> {
+    let mut patterns: Vec<String> = Vec::new();
+    for text in texts.into_iter().map(|text| escaped(&text.to_string())) {
+        match patterns.last_mut() {
+            Some(last) if last.len() + text.len() < PATTERN_BYTES_MAX => *last += &format!("|{text}"),
+            _ => patterns.push(text),
+        }
+    }
+    patterns
 }
 
 /// Whether the site's connections to its peers are kept open. They are not if the site has a primary. Its standbys hand
@@ -180,7 +201,7 @@ pub fn keeps_connections(site: &SharedSite) -> bool {
 ///
 /// With the peers A, B and C, the rows are B (odd), A (all), B (even) and C (all). So a visitor with an odd address tries
 /// B, A, C, and any other tries A, B, C.
-pub fn attempts(peers: &[Value]) -> Value {
+pub fn attempts(peers: &[Value]) -> Vec<Value> {
     // The pattern `.` matches every digit, and so all visitors.
     let mut order = Vec::from_iter(peers.iter().map(|peer| (peer, ".")));
     if let Some(second) = peers.get(1) {

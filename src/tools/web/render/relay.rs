@@ -2,22 +2,17 @@
 //!
 //! A web server serves a token from its own folders, or else asks each peer in turn. Its requests carry the header
 //! Picored-Relay, and a request with that header is never passed on.
-//!
-//! A *token* is the file that the CA requests to see who controls a name. It exists only on the server that is renewing,
-//! but the CA may ask any server in DNS. The *peers* are those other servers. An *adapter* is the code for one kind of web
-//! server.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::template::{merged, only_if, rows};
+use super::template::{only_if, places, rows};
 use crate::tools::web::facts;
-use crate::tools::web::facts::challenges::CHALLENGES;
+use crate::tools::web::facts::challenges::{CHALLENGES, Challenges};
 use crate::tools::web::facts::learned::{Learned, Renewals, is_plain};
 use crate::tools::web::facts::survey::WebSurvey;
-use crate::tools::web::marks::{ABSENT_FOLDER, MARKS};
 
 /// The folder with picored's files for the relay.
 pub const FOLDER: &str = "/etc/picored-acme";
@@ -37,10 +32,10 @@ const ANSWER_SECS: usize = 5;
 /// The input from which the adapters render one server's relay.
 pub struct RelayInput {
     /// The values for the templates, as one JSON object.
-    values: Value,
+    pub values: Value,
     /// The folders in which picored puts its own test token.
     own_folders: Vec<String>,
-    /// The addresses of the peers that the relay asks, in order.
+    /// The fixed addresses that the relay asks, in order.
     pub peers: Vec<IpAddr>,
     /// Set if the hand-over's file includes the relay, so that picored's line brings both.
     ///
@@ -52,25 +47,21 @@ pub struct RelayInput {
 impl RelayInput {
     /// `own` has the certificates that this server renews, `sites` what was found in its web server, and `learned` what
     /// deploy has found on the other servers.
-    pub fn new(own: &Renewals, sites: Option<&WebSurvey>, learned: &Learned) -> Self {
+    pub fn new(own: &Renewals, sites: &WebSurvey, learned: &Learned) -> Self {
         // `has_rules`: the web server has rules of its own for challenges. `is_unread`: its container has not started
         // yet, so its folders for tokens are unknown.
-        let has_rules = sites.is_some_and(|sites| sites.challenges.has_rules);
-        let is_unread = sites.is_some_and(|sites| sites.challenges.is_unread);
+        let Challenges { has_rules, is_unread, .. } = sites.challenges;
         let addrs = distinct(&own.peers);
-        let hosts = Vec::from_iter(addrs.iter().copied().map(in_url));
-        let peers = addrs.iter().zip(1..).map(
-            |(addr, number)| json!({ "address": addr, "host": in_url(*addr), "number": number, "next": number + 1 }),
-        );
+        let count = own.places.max(addrs.len()).min(PEERS_MAX);
+        let webroots = webroots(own, sites);
         let names = own.names.iter().chain(&learned.names).filter(|name| is_plain_name(name));
 
         let values = json!({
             // A part of the names of the relay's locations in nginx.
             "label": "picored",
-            "peers": Value::from_iter(peers),
-            "hosts": hosts.join(" "),
-            "marks": sites.map_or(MARKS.into(), |sites| sites.plan.marks.clone()),
-            "absent": format!("apps/{ABSENT_FOLDER}"),
+            "relay_places": places(count),
+            "has_webroots": only_if(!webroots.is_empty()),
+            "webroots": webroots,
             // For `certbot --nginx`, the relay needs a location for challenges. That would hide the site's own rules,
             // so it is left out if there are any. `only_if` makes a value with which a template keeps or drops some
             // lines.
@@ -78,13 +69,12 @@ impl RelayInput {
             "known_folders": only_if(!is_unread),
             "unknown_folders": only_if(is_unread),
             "folders": rows("folder", folders(own, sites, learned)),
-            "names": rows("name", BTreeSet::from_iter(names)),
+            "relay_names": rows("name", BTreeSet::from_iter(names)),
             // A made-up host name of 253 characters, the most that DNS allows. Caddy tries the block with the longest
             // name first, so this name puts the relay's block before the operator's.
             "longest_name": "picored.".repeat(30) + "relay.invalid",
-            "timeout": TIMEOUT_SECS,
             "answer_timeout": ANSWER_SECS,
-            "total_timeout": ANSWER_SECS * (hosts.len() + 1),
+            "total_timeout": ANSWER_SECS * (count + 1),
         });
         Self {
             values,
@@ -98,11 +88,6 @@ impl RelayInput {
     /// own folder.
     pub fn token_paths(&self, token: &str) -> Vec<String> {
         self.own_folders.iter().map(|folder| format!("{folder}/{token}")).collect()
-    }
-
-    /// Adds the relay's values to a web server's own.
-    pub fn values(&self, own_values: Value) -> Value {
-        merged(&self.values, own_values)
     }
 }
 
@@ -119,21 +104,36 @@ fn distinct(peers: &[IpAddr]) -> Vec<IpAddr> {
 
 /// The folders in which the relay looks for tokens: those that deploy has found on any server, picored's own, those of
 /// this server's ACME clients, and those that its web server serves tokens from.
-fn folders(own: &Renewals, sites: Option<&WebSurvey>, learned: &Learned) -> BTreeSet<String> {
+fn folders(own: &Renewals, sites: &WebSurvey, learned: &Learned) -> BTreeSet<String> {
     let mut folders = learned.folders.clone();
     folders.extend(own_folders(sites));
     folders.extend(own.renewals.iter().map(|renewal| renewal.source.clone()));
-    folders.extend(sites.iter().flat_map(|sites| sites.challenges.folders.clone()));
+    folders.extend(sites.challenges.folders.iter().cloned());
 
     // This drops `/`, unsafe paths, and the sources of renewals that are no folder, such as `port-80`.
-    folders.retain(|folder| folder.len() > 1 && folder.starts_with('/') && is_plain(folder));
+    folders.retain(|folder| is_safe_folder(folder));
     folders
 }
 
+/// The template's rows for the folders of the shared names. Each counts only for its own name, because another site's may
+/// belong to another customer.
+fn webroots(own: &Renewals, sites: &WebSurvey) -> Vec<Value> {
+    let is_shared = |name: &String| {
+        own.names.contains(name) || sites.plan.sites.iter().any(|site| site.aliases.contains(name))
+    };
+    let roots = sites.challenges.webroots.iter();
+    let usable = roots.filter(|(name, root)| is_shared(name) && is_plain_name(name) && is_safe_folder(root));
+    usable.map(|(name, root)| json!({ "name": name, "root": root })).collect()
+}
+
+fn is_safe_folder(folder: &str) -> bool {
+    folder.len() > 1 && folder.starts_with('/') && is_plain(folder)
+}
+
 /// The folders in which picored puts its test token. A container gets a second one, inside the hand-over's folder.
-fn own_folders(sites: Option<&WebSurvey>) -> Vec<String> {
+fn own_folders(sites: &WebSurvey) -> Vec<String> {
     let mut folders = vec![format!("{FOLDER}/webroot{CHALLENGES}")];
-    if sites.is_some_and(|sites| sites.plan.container.is_some()) {
+    if sites.plan.container.is_some() {
         folders.push(format!("{}/tokens", facts::FOLDER));
     }
     folders
@@ -143,9 +143,4 @@ fn own_folders(sites: Option<&WebSurvey>) -> Vec<String> {
 pub fn is_plain_name(name: &str) -> bool {
     name.starts_with(char::is_alphanumeric)
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-'))
-}
-
-/// The address as the host of a URL, with brackets if it is IPv6.
-pub fn in_url(addr: IpAddr) -> String {
-    if addr.is_ipv6() { format!("[{addr}]") } else { addr.to_string() }
 }

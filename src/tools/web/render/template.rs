@@ -105,6 +105,11 @@ pub fn rows(name: &str, items: impl IntoIterator<Item: Serialize>) -> Value {
     items.into_iter().map(|item| json!({ name: item })).collect()
 }
 
+/// The rows for the places in a list of addresses. The first has the `number` 1, and 0 places `before` it.
+pub fn places(count: usize) -> Vec<Value> {
+    (0..count).map(|before| json!({ "before": before, "number": before + 1, "next": before + 2 })).collect()
+}
+
 /// A list with one empty row or with none. A `# for` over it works as an `if`.
 pub fn only_if(is_wanted: bool) -> Value {
     if is_wanted { json!([{}]) } else { json!([]) }

@@ -18,6 +18,7 @@ use crate::tools::roster;
 use crate::tools::web::facts::learned::{Renewal, Renewals};
 use crate::tools::web::report::warning;
 use crate::tools::web::servers::WebServers;
+pub use shared_names::relay_addresses;
 pub use survey::survey;
 
 /// The internal command that runs [`list`].

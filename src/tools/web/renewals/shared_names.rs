@@ -26,7 +26,7 @@ pub fn shared_names<'a>(config: &Config, own: &'a Server, renewals: &[Renewal]) 
         // time when there were more, its names count. The relay is then rendered again, and so stops asking the servers
         // that were removed.
         let serving = config.servers.iter().filter(|server| server.serves(app));
-        if serving.count() < 2 && !Path::new(FOLDER).exists() {
+        if serving.count() < 2 && !config.agent.safety.is_pool && !Path::new(FOLDER).exists() {
             continue;
         }
 
@@ -42,9 +42,19 @@ pub fn shared_names<'a>(config: &Config, own: &'a Server, renewals: &[Renewal]) 
     shared
 }
 
+/// The other servers that the relay can ask, each with its address. `None` if this server shares no name.
+pub fn relay_addresses<'a>(config: &'a Config, own: &Server) -> Option<Vec<(&'a Server, IpAddr)>> {
+    let shared = shared_names(config, own, &[]);
+    if shared.is_empty() {
+        return None;
+    }
+    let others = config.servers.iter().filter(|server| server.name != own.name);
+    Some(others.filter_map(|server| Some((server, relay_address(own, server, &shared)?))).collect())
+}
+
 /// The address at which the relay asks the other server. IPv4 is preferred, because a web server more often lacks a
 /// listener for IPv6.
-pub fn relay_address(own: &Server, other: &Server, shared: &[SharedName<'_>]) -> Option<IpAddr> {
+fn relay_address(own: &Server, other: &Server, shared: &[SharedName<'_>]) -> Option<IpAddr> {
     shared.iter().flat_map(|shared| reachable(own, other, shared.app)).min_by_key(IpAddr::is_ipv6)
 }
 

@@ -10,7 +10,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::relay_test::{self, RenewalFault};
-use super::shared_names::{SharedName, relay_address, shared_names};
+use super::shared_names::{SharedName, relay_addresses, shared_names};
 use crate::config::{Config, Server};
 use crate::safety::Waiver;
 use crate::tools::web::facts::learned::Renewal;
@@ -27,8 +27,10 @@ pub struct RenewalSurvey<'a> {
     renewals: &'a [Renewal],
     /// All names that this server shares with others.
     pub names: BTreeSet<String>,
-    /// The addresses at which the relay asks the other servers.
+    /// The fixed addresses at which the relay asks the other servers.
     peers: Vec<IpAddr>,
+    /// How many servers the relay can have to ask, whichever members come and go.
+    places: usize,
     /// The name of the file with which this server tests the relay.
     token: String,
     /// What the test of the relay has found. It is empty if the relay works or is not needed.
@@ -53,19 +55,17 @@ fn survey_with<'a>(config: &Config, renewals: &'a [Renewal], test: RelayTest) ->
     let own = config.servers.iter().find(|server| *server.name == *config.agent.membership.node)?;
     let mut shared = shared_names(config, own, renewals);
     let names = shared.iter().map(|shared| shared.name.clone()).collect();
-    // A stranger who is asked for a token could answer it, and so get a certificate for the site.
-    let others = config.servers.iter().filter(|server| server.name != own.name && !server.is_absent);
-    let peers: Vec<_> = others.filter_map(|server| relay_address(own, server, &shared)).collect();
-    if shared.is_empty() {
-        return None;
-    }
+    let others = relay_addresses(config, own)?;
+    let peers = Vec::from_iter(others.iter().filter(|(server, _)| server.is_fixed()).map(|(_, addr)| *addr));
+    let named = config.servers.iter().filter(|server| server.host.is_some() && server.name != own.name);
+    let places = if config.agent.safety.is_pool { PEERS_MAX } else { peers.len() + named.count() };
 
     keep_names_that_need_relay(&mut shared, renewals);
     // The operator can turn the relay off with the setting `safety.without`.
     let is_needed = !shared.is_empty() && !config.agent.safety.without.contains(&Waiver::Relay);
     let faults = if !is_needed {
         Vec::new()
-    } else if peers.len() > PEERS_MAX {
+    } else if others.iter().filter(|(server, _)| !server.is_absent).count() > PEERS_MAX {
         let text =
             format!("the relay reaches only the first {} servers of a site; use DNS-01", PEERS_MAX + 1);
         vec![RenewalFault::certain(own, text)]
@@ -73,7 +73,16 @@ fn survey_with<'a>(config: &Config, renewals: &'a [Renewal], test: RelayTest) ->
         test(config, own, &shared, renewals)
     };
     let includes = WebServers::find(None).lines().into_iter().map(include_advice).collect();
-    Some(RenewalSurvey { is_needed, renewals, names, peers, token: answer_of(&own.name), faults, includes })
+    Some(RenewalSurvey {
+        is_needed,
+        renewals,
+        names,
+        peers,
+        places,
+        token: answer_of(&own.name),
+        faults,
+        includes,
+    })
 }
 
 /// Keeps the names that this server renews, because only those need the relay. There is one exception: if it renews none

@@ -2,32 +2,19 @@
 //!
 //! - `users FOLDER...` prints the running web servers that include a file from these folders.
 //! - `reload NAME` tests and reloads one.
-//! - `add-pools FILE` writes the file that makes nginx keep its connections to the other servers.
-//! - `follow-marks` rewrites Traefik's file, because Traefik cannot look at the marks itself.
-//! - `widen-sandbox` gives picored's systemd service the rights to read a web server in a container.
-//!
-//! Only the deploy of older versions uses `add-pools` and the output of `users`. The current scripts run `users` just to
-//! find out whether the program has this command.
-//!
-//! The *plan* is the file in which the last set-up has listed this server's sites, and noted whether the web server is
-//! in a container.
+//! - `widen-sandbox` prepares systemd: it gives picored's service the rights that the hand-over needs, and has the grants
+//!   taken away at a boot.
 
 use std::ffi::OsString;
 use std::path::Path;
 
 use super::adapter::Reloaded;
-use super::{ADAPTERS, WebServers};
-use crate::tools::host::sandbox;
+use super::{ADAPTERS, WebServers, systemd};
 use crate::tools::web::facts::FOLDER;
 use crate::tools::web::facts::plan::HandOverPlan;
 
 /// The command's name.
 pub const WEB_SERVER: &str = "__web-server";
-
-/// The name of the systemd drop-in that `widen-sandbox` writes.
-const DROP_IN: &str = "containers.conf";
-const DROP_IN_TEXT: &str = "# picored has written this. It reads the web server's configuration in a container, and may \
-                            write to a folder of that.\n[Service]\nProtectHome=no\nCapabilityBoundingSet=CAP_SYS_PTRACE\n";
 
 /// Runs the step that the arguments name, and returns its output.
 pub fn run(args: impl Iterator<Item = OsString>) -> Result<String, String> {
@@ -39,13 +26,7 @@ pub fn run(args: impl Iterator<Item = OsString>) -> Result<String, String> {
             return Ok(find().users(folders).iter().flat_map(|name| [name, "\n"]).collect());
         }
         ["reload", name] => return Ok(reload(name)?.map(|note| note + "\n").unwrap_or_default()),
-        ["add-pools", file] => add_pools(file.as_ref())?,
-        ["follow-marks"] => plan.iter().try_for_each(|plan| follow_marks(plan, FOLDER))?,
-        ["widen-sandbox"] if plan.as_ref().is_some_and(|plan| plan.container.is_some()) => {
-            sandbox::widen(DROP_IN, DROP_IN_TEXT)?;
-        }
-        // A web server on the host needs no further rights.
-        ["widen-sandbox"] => {}
+        ["widen-sandbox"] => plan.iter().try_for_each(systemd::prepare)?,
         _ => return Err(format!("{WEB_SERVER} has no such step")),
     }
     Ok(String::new())
@@ -59,6 +40,11 @@ pub fn follow_marks(plan: &HandOverPlan, folder: &str) -> Result<(), String> {
 /// Writes the `file` that makes nginx keep its connections to the other servers open.
 pub fn add_pools(file: &Path) -> Result<(), String> {
     find().each().try_for_each(|server| server.add_pools(file))
+}
+
+/// Tests the web servers with these names, without a reload.
+pub fn test(names: &[String]) -> Result<(), String> {
+    find().test(names)
 }
 
 /// Tests and reloads the web server with this name. Returns a note if the operator has to restart it instead.

@@ -14,9 +14,9 @@ mod apache;
 mod caddy;
 pub mod command;
 mod directives;
-mod last_edit;
 mod nginx;
 mod reading;
+pub mod systemd;
 #[cfg(test)]
 mod tests;
 mod traces;
@@ -162,17 +162,27 @@ impl WebServers {
         self.users(&[FOLDER, relay::FOLDER])
     }
 
-    /// The reason why one of the web servers with these names must not be reloaded without its operator.
-    pub fn reload_obstacle(&self, names: &[String]) -> Option<String> {
-        names.iter().find_map(|name| {
-            let server = self.named(name)?;
-            match server.gap() {
-                Some(_) => {
-                    Some(format!("picored cannot read all of {name}'s configuration; run `picored install`"))
-                }
-                None => server.reload_obstacle(),
+    /// Tests the configurations of the web servers with these names, as they are on the disk.
+    pub fn test(&self, names: &[String]) -> Result<(), String> {
+        for server in names.iter().filter_map(|name| self.named(name)) {
+            let name = &server.instance().name;
+            if server.gap().is_some() {
+                return Err(format!("picored cannot read all of {name}'s configuration"));
             }
-        })
+            server.test().map_err(|why| format!("the test of {name} has failed: {}", why.trim_end()))?;
+        }
+        Ok(())
+    }
+
+    /// The process of the web server that runs in a container.
+    pub fn process_in_container(&self) -> Option<&Process> {
+        self.each().map(WebServer::instance).find(|instance| instance.place.is_container())?.front()
+    }
+
+    /// Whether /proc hides other users' processes from a web server.
+    pub fn sees_no_other_processes(&self) -> bool {
+        let mut processes = self.each().filter_map(|server| server.instance().process.as_ref());
+        processes.any(Process::has_restricted_proc)
     }
 
     /// For each web server that can have picored's line, the general advice on how to add it.

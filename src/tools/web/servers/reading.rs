@@ -6,8 +6,7 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use super::last_edit::LastEdit;
-use super::traces::{Traces, is_picoreds};
+use super::traces::Traces;
 use crate::tools::host::place::{Place, is_missing, is_pattern};
 use crate::tools::web::facts::flaw::Flaw;
 
@@ -25,8 +24,6 @@ pub struct ConfigReading {
     pub gap: Option<Flaw>,
     /// The files that were read so far and that mention picored.
     pub traces: Traces,
-    /// The newest change among the operator's files that were read so far.
-    pub last_edit: LastEdit,
     /// The number of files that were read so far.
     files: usize,
     /// The total size of those files.
@@ -35,14 +32,7 @@ pub struct ConfigReading {
 
 impl ConfigReading {
     pub fn new(place: &Place) -> Self {
-        Self {
-            place: place.clone(),
-            gap: None,
-            traces: Traces::default(),
-            last_edit: LastEdit::default(),
-            files: 0,
-            bytes: 0,
-        }
+        Self { place: place.clone(), gap: None, traces: Traces::default(), files: 0, bytes: 0 }
     }
 
     /// The files that match the pattern, with their texts. If a path without wildcards is missing, that is recorded in
@@ -71,11 +61,6 @@ impl ConfigReading {
             return Vec::new();
         }
 
-        // A file that was added to a folder, or deleted from it, shows only in the folder's time.
-        if let Some(folder) = pattern.ancestors().find(|path| !is_pattern(path.as_os_str())) {
-            self.note_edit(folder);
-        }
-
         let mut files = Vec::new();
         for path in self.place.matching(pattern).inspect_err(|error| self.note(error)).unwrap_or_default() {
             self.files += 1;
@@ -83,7 +68,6 @@ impl ConfigReading {
                 Ok(text) => {
                     self.bytes += text.len();
                     self.traces.note(&path, &text);
-                    self.note_edit(&path);
                     files.push((path, text));
                 }
                 Err(error)
@@ -96,12 +80,6 @@ impl ConfigReading {
             }
         }
         files
-    }
-
-    fn note_edit(&mut self, path: &Path) {
-        if !is_picoreds(&format!("{}/", path.display())) {
-            self.last_edit.note(&self.place, path);
-        }
     }
 
     /// Whether [`FILES_MAX`] or [`BYTES_MAX`] is exceeded.

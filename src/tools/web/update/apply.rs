@@ -11,27 +11,23 @@ use super::{AppliedUpdate, WebUpdate};
 use crate::driver::disk::files::reason;
 use crate::tools::host::file::Files;
 use crate::tools::web::facts::FOLDER;
+use crate::tools::web::facts::plan::HandOverPlan;
+use crate::tools::web::peers;
 use crate::tools::web::render::relay;
 use crate::tools::web::servers::command;
 
 impl WebUpdate {
-    /// Stages those of its paths that `files` has, and puts them into effect. After an error, the old files are in effect.
-    pub fn write(&self, files: &Files) -> Result<(), String> {
-        let mut update = self.clone();
-        update.paths.retain(|path| files.contains_key(path));
-
-        let staged = update.paths.iter().try_for_each(|path| {
+    /// Stages the files that change. After an error, none is left.
+    pub fn stage(&self, files: &Files) -> Result<(), String> {
+        let staged = self.paths.iter().try_for_each(|path| {
             stage(path, &files[path]).map_err(|error| format!("cannot write {path}: {}", reason(&error)))
         });
-        let result = staged.and_then(|()| {
-            // A note says that the operator must finish the reload.
-            let AppliedUpdate { notes, failure } = update.apply();
-            failure.or(notes.into_iter().next()).map_or(Ok(()), Err)
-        });
-        for path in &update.paths {
-            let _ = fs::remove_file(format!("{path}.new"));
+        if staged.is_err() {
+            for path in &self.paths {
+                let _ = fs::remove_file(format!("{path}.new"));
+            }
         }
-        result
+        staged
     }
 
     /// Puts the staged files into effect. If a web server refuses them, the old ones come back.
@@ -72,9 +68,17 @@ fn replace_and_reload(update: &WebUpdate, notes: &mut Vec<String>) -> Result<(),
     for path in &update.paths {
         let _ = fs::remove_file(backup_of(path));
     }
+    let former = HandOverPlan::installed();
     for path in &update.paths {
         replace(path).map_err(|error| format!("cannot write {path}: {}", reason(&error)))?;
     }
+    // The new files must find their marks from the first request on.
+    peers::write_for_set_up()?;
+    peers::grant_first_writes(former.as_ref())?;
+    if update.is_test_only {
+        return command::test(&update.reloads);
+    }
+
     if let Some(file) = &update.pools_file
         && let Err(why) = command::add_pools(file)
     {

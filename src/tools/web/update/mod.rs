@@ -31,6 +31,8 @@ objects! {
         pub paths: Vec<String>,
         /// The names of the running web servers that include one of the changed files.
         pub reloads: Vec<String>,
+        /// Set if those web servers are only tested, and their reload is left to the operator.
+        is_test_only: bool,
         /// A new file among the operator's own, which makes nginx keep its connections to the other servers open.
         pools_file: Option<PathBuf>,
         /// The name of the file that this server requests from the others to test the relay.
@@ -68,9 +70,14 @@ impl WebUpdate {
 
         // The web server is found by a site's address. If this server shares no site any more, the last set-up has
         // recorded one.
+        let installed = HandOverPlan::installed();
         let addr = sites.and_then(|survey| survey.plan.addr());
-        let web_servers = WebServers::find(addr.or_else(|| HandOverPlan::read_in(FOLDER).ok()??.addr()));
+        let web_servers = WebServers::find(addr.or_else(|| installed.as_ref()?.addr()));
         update.reloads = web_servers.users(&update.folders_to_reload());
+        // The daemon may have written files that the web server has not loaded yet.
+        if update.reloads.is_empty() && installed.is_some_and(|plan| plan.is_loaded() == Some(false)) {
+            update.reloads = web_servers.users_of_picored();
+        }
         update.is_awaited = is_awaited(&update.folders(), sites, &web_servers);
         update
     }
@@ -87,6 +94,16 @@ impl WebUpdate {
         Self { reloads: Vec::new(), pools_file: None, ..self.clone() }
     }
 
+    /// The same update, but it writes only picored's own files, and only tests the web servers with them.
+    pub fn without_reload(self) -> Self {
+        Self { is_test_only: true, pools_file: None, ..self }
+    }
+
+    /// Whether a file changes that a web server reads.
+    pub fn has_files_to_load(&self) -> bool {
+        !self.paths.iter().all(|path| is_only_for_picored(path))
+    }
+
     /// Whether a file in this folder changes.
     fn changes(&self, folder: &str) -> bool {
         self.paths.iter().any(|path| Path::new(path).starts_with(folder))
@@ -100,7 +117,7 @@ impl WebUpdate {
     /// The folders whose changes need a reload. A web server is reloaded if it includes a file from one of them.
     fn folders_to_reload(&self) -> Vec<&'static str> {
         let mut folders = Vec::new();
-        if !self.paths.iter().all(|path| is_only_for_picored(path)) {
+        if self.has_files_to_load() {
             folders = self.folders();
         }
         // A new pools file needs a reload of the web server that has picored's line.

@@ -32,13 +32,13 @@ impl WebUpdate {
         if let Some(file) = &self.pools_file {
             parts.push(format!("{}, which keeps connections to the other servers", file.display()));
         }
-        if parts.is_empty() {
-            return None;
-        }
 
-        let mut steps = vec![format!("write {}", parts.join(" and "))];
+        let mut steps = Vec::new();
+        if !parts.is_empty() {
+            steps.push(format!("write {}", parts.join(" and ")));
+        }
         steps.extend(self.reload_steps());
-        Some(steps.join("; "))
+        if steps.is_empty() { None } else { Some(steps.join("; ")) }
     }
 
     /// A step for each web server that will be reloaded.

@@ -14,7 +14,7 @@ impl<'a> View<'a> {
         // A server that publishes another server's address.
         problems.extend(self.published_by_others());
         problems.extend(self.identity.addresses.lost().map(Problem::LostAddress));
-        let of_children = [&self.address_search.problem, &self.web_files.problem].into_iter().flatten();
+        let of_children = self.address_search.problem.iter().chain(self.web_files.problems());
         problems.extend(of_children.map(|text| Problem::Logged(text.to_string())));
         problems.extend(self.state_file.problem().map(Problem::Logged));
         problems.extend(self.key_source.problem(self.membership.keys()).map(Problem::Logged));

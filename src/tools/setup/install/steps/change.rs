@@ -51,7 +51,7 @@ impl Install<'_> {
             let next = "Repair that web server, and install again.";
             return Err(Stop::Unfinished(format!("it is installed, but {why}\n{next}")));
         }
-        // Give picored's systemd service the rights that it needs to read a web server in a container.
+        // Give picored's systemd service the rights that the hand-over needs.
         shell.call(&["widen_sandbox"]).map(drop).map_err(Stop::Unfinished)
     }
 

@@ -8,11 +8,9 @@ use super::Install;
 use super::prepare::plan_request;
 use crate::text::alike;
 use crate::tools::setup::apply::{self, StepReport};
-use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::install::next_servers::{NextServers, Origin};
 use crate::tools::setup::install::preflight::Findings;
 use crate::tools::setup::install::terminal::say;
-use crate::tools::setup::install::web::WebFiles;
 use crate::tools::setup::install::{outcome, peers, setup_folder};
 use crate::tools::setup::plan::{self, PlanOptions};
 use crate::tools::setup::verify::Expected;
@@ -28,7 +26,8 @@ impl Install<'_> {
         self.forget_former_servers_again()?;
         let joins_pool = self.joins_pool(findings);
         if joins_pool {
-            self.add_unlisted_members()?;
+            // The daemon now knows the unlisted members.
+            self.wanted.adopt(&self.work.files)?;
         }
 
         // A new server takes the number of the sites' last release, so that it does not count as an old copy.
@@ -59,14 +58,6 @@ impl Install<'_> {
         let request = plan_request(&mut self.server, &self.wanted, PlanOptions::default())?;
         outcome::forget(&mut self.server, &plan::members::former(&request)?);
         Ok(())
-    }
-
-    /// Completes the list of servers from the daemon that has just joined a pool, and makes the web server's files again.
-    fn add_unlisted_members(&mut self) -> Result<(), String> {
-        self.wanted.adopt(&self.work.files)?;
-        let may_ask_operator = false;
-        self.web = WebFiles::plan(&self.wanted.config, CONFIG, may_ask_operator)?;
-        if self.web.update.paths.is_empty() { Ok(()) } else { self.web.write(&mut self.server.shell) }
     }
 
     /// Finds the servers that still need this file.
@@ -100,7 +91,7 @@ impl Install<'_> {
             result = outcome::wait_for_dns(&mut self.server, &expected);
         }
         if result.is_ok() && joins_pool {
-            self.web.wait_for_pool(self.wanted.config.servers.len());
+            self.web.wait_for_pool();
         }
         outcome::show_status();
         result

@@ -7,7 +7,8 @@
 use super::{AS_VISITOR, Tester};
 use crate::check::attempt::HttpTarget;
 use crate::tools::host::page::Page;
-use crate::tools::web::facts::plan::{Peer, SharedSite};
+use crate::tools::web::facts::book::Peer;
+use crate::tools::web::facts::plan::SharedSite;
 use crate::tools::web::hand_over::comparison::difference;
 use crate::tools::web::marks;
 use crate::tools::web::request::{TEST_PATH, TIMEOUT, is_from, request};
@@ -41,7 +42,7 @@ struct HomePageRequests {
 
 impl Tester<'_> {
     /// Compares the home page that is handed over to the peer with the same page straight from that peer. `name` is the
-    /// host name to request, and `number` is the peer's number in the web server's files.
+    /// host name to request, and `number` is the peer's place in the site's list.
     pub(super) fn compare_home_page(
         &mut self,
         site: &SharedSite,
@@ -54,10 +55,6 @@ impl Tester<'_> {
         // This header tells picored's line to hand the request over to the peer with that number.
         let through = request(site, name, "/", &format!("Picored-Step: test{number}\r\n"));
         let requests = HomePageRequests { here, there, through };
-        // The web server's files of version 0.6 do not support this test.
-        if !self.plan.has_real_tests {
-            return PageEffect::None;
-        }
 
         let mut failure = String::new();
         for _ in 0..FAILURES_MIN {

@@ -13,8 +13,9 @@ use std::time::Instant;
 use super::Tester;
 use super::home_page::PageEffect;
 use crate::tools::host::page::Page;
+use crate::tools::web::facts::book::Peer;
 use crate::tools::web::facts::flaw::Flaw;
-use crate::tools::web::facts::plan::{Peer, SharedSite};
+use crate::tools::web::facts::plan::SharedSite;
 use crate::tools::web::marks;
 use crate::tools::web::request::{TEST_PATH, TIMEOUT, is_from, peer_test_path, request};
 
@@ -48,7 +49,7 @@ pub struct LineResult {
 }
 
 /// The result of sending a test request through this server's web server to one peer.
-pub enum PeerResult {
+enum PeerResult {
     /// The peer has answered with its name.
     Reached,
     /// No answer has arrived, or only a server error.
@@ -78,6 +79,9 @@ impl Tester<'_> {
             return NameResult::Line(result);
         }
 
+        if site.peers.is_empty() {
+            result.faults.push("no other server of this site has joined yet".into());
+        }
         for (number, peer) in self.plan.peers_of(site) {
             match self.test_peer(site, name, number, peer) {
                 PeerResult::Reached => {
@@ -110,13 +114,7 @@ impl Tester<'_> {
     }
 
     /// Sends a test request that this server's web server hands over to the peer with this `number`.
-    pub(super) fn test_peer(
-        &mut self,
-        site: &SharedSite,
-        name: &str,
-        number: usize,
-        peer: &Peer,
-    ) -> PeerResult {
+    fn test_peer(&mut self, site: &SharedSite, name: &str, number: usize, peer: &Peer) -> PeerResult {
         if self.timed_out_peers.contains(&peer.addr) {
             return PeerResult::NoAnswer;
         }

@@ -22,7 +22,6 @@ use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 use crate::tools::web::marks;
 use crate::tools::web::request::{TEST_PATH, TIMEOUT, is_from, request};
 use crate::tools::web::servers::WebServers;
-use host_name::PeerResult;
 use tally::Tally;
 
 /// The headers that make a request from this server look like that of a visitor who comes through a tunnel.
@@ -156,24 +155,19 @@ impl Tester<'_> {
 
     /// Whether the site's visitors are now answered by a peer. That must be so for each host name that has picored's
     /// line, and there must be such a name.
-    pub fn hands_over(&mut self, site: &SharedSite) -> bool {
+    pub fn hands_over(&self, site: &SharedSite) -> bool {
         let plan = self.plan;
         let mut names = site.names.iter().filter(|name| marks::had_line(plan, name)).peekable();
         names.peek().is_some() && names.all(|name| self.hands_name_over(site, name))
     }
 
-    /// Whether a visitor of this name is now answered by a peer. With the files of version 0.6, it only tests that a chosen
-    /// peer can be reached.
-    fn hands_name_over(&mut self, site: &SharedSite, name: &str) -> bool {
+    /// Whether a visitor of this name is now answered by a peer.
+    fn hands_name_over(&self, site: &SharedSite, name: &str) -> bool {
         let mut peers = self.plan.peers_of(site);
         // Keep the peers to which the current marks send this name's visitors.
         peers.retain(|(_, peer)| marks::passes_to(self.plan, name, peer.addr));
-        // `has_real_tests` is false if version 0.6 has written the web server's files. Without any peer, the result is
-        // false.
-        if !self.plan.has_real_tests || peers.is_empty() {
-            return peers.iter().any(|(number, peer)| {
-                matches!(self.test_peer(site, name, *number, peer), PeerResult::Reached)
-            });
+        if peers.is_empty() {
+            return false;
         }
 
         let answer = Page::fetch(&request(site, name, TEST_PATH, AS_VISITOR), TIMEOUT);

@@ -31,6 +31,15 @@ impl WebInstance {
         self.front().map(Process::arguments).unwrap_or_default()
     }
 
+    /// Fails if the web server runs in a container, because picored runs no program of one.
+    pub fn require_host(&self) -> Result<(), String> {
+        if self.place.is_container() {
+            Err(format!("picored cannot test {} in a container", self.name))
+        } else {
+            Ok(())
+        }
+    }
+
     /// The advice for a container that does not mount picored's files and the marks. It is empty if nothing is missing.
     ///
     /// A folder that was deleted on the host and made again counts as missing, because the container still has the old

@@ -28,7 +28,6 @@ use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::{Copied, HandOverPlan};
 use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
-use crate::tools::web::render::relay::RelayInput;
 
 /// The end of a warning about a web server that picored's files cannot be added to.
 pub const REFUSE_ADVICE: &str = "It has no hand-over either, so use the handler `refuse`; see refuse.md.";
@@ -48,12 +47,17 @@ pub trait Adapter {
     /// configuration that was copied from another server.
     fn render(&self, input: &HandOverInput<'_>) -> Rendered;
 
-    /// Renders the files for the relay alone. `copied` has the operator's settings from [`WebServer::copy_settings`].
-    fn render_relay(&self, relay: &RelayInput, copied: &Copied) -> Rendered;
+    /// Renders the files for the relay alone.
+    fn render_relay(&self, input: &HandOverInput<'_>) -> Rendered;
 
     /// Applies changed marks, for a web server that cannot look at them itself. `folder` is the one that has `plan.json`.
     fn follow_marks(&self, _plan: &HandOverPlan, _folder: &str) -> Result<(), String> {
         Ok(())
+    }
+
+    /// The lines for tmpfiles.d(5) that take a grant away at a boot, for a web server that cannot look at the marks itself.
+    fn boot_rules(&self, _plan: &HandOverPlan) -> Vec<String> {
+        Vec::new()
     }
 }
 
@@ -89,8 +93,8 @@ pub trait WebServer {
     /// Tests the new files, and puts them into effect. After an error, the web server keeps running with the old ones.
     fn reload(&self) -> Result<Reloaded, String>;
 
-    /// The reason not to reload it without its operator, such as an edit that he has not loaded yet.
-    fn reload_obstacle(&self) -> Option<String>;
+    /// Tests the files on the disk without a reload. It also fails if that is impossible, as with a container.
+    fn test(&self) -> Result<(), String>;
 
     // The remaining methods have a default, because only some kinds of web server have anything to say.
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 use crate::tools::host::place::process::option;
+use crate::tools::web::facts::challenges::trimmed;
 use crate::tools::web::servers::adapter::WebInstance;
 use crate::tools::web::servers::reading::ConfigReading;
 use crate::tools::web::servers::traces::is_picoreds;
@@ -49,6 +50,25 @@ impl ApacheConfig {
     /// The first argument of each directive of this name.
     pub fn first_arguments(&self, directive: &str) -> Vec<String> {
         self.arguments(directive).filter_map(|arguments| arguments.first().cloned()).collect()
+    }
+
+    /// Each host name of a `<VirtualHost>` with a `DocumentRoot`, and that folder.
+    pub fn document_roots(&self) -> Vec<(String, String)> {
+        let (mut found, mut names, mut root) = (Vec::new(), Vec::new(), None);
+        for (directive, arguments) in self.lines.iter().filter_map(|words| words.split_first()) {
+            match &*directive.to_lowercase() {
+                "<virtualhost" => (names, root) = (Vec::new(), None),
+                "servername" | "serveralias" => {
+                    names.extend(arguments.iter().map(|name| name.to_ascii_lowercase()))
+                }
+                "documentroot" => root = arguments.first().map(|folder| trimmed(folder).to_owned()),
+                "</virtualhost>" => {
+                    found.extend(names.drain(..).filter_map(|name| Some((name, root.clone()?))))
+                }
+                _ => {}
+            }
+        }
+        found
     }
 
     /// The lines in which a word contains the text.

@@ -12,7 +12,6 @@ use super::adapter::{
     Adapter, Changes, LineAdvice, Reloaded, ServedName, WebInstance, WebServer, is_header_name, outside_of,
     run,
 };
-use super::last_edit::{LastEdit, changed_at};
 use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
 use crate::tools::web::facts::challenges::{CHALLENGE_WORD, CHALLENGES, Challenges, trimmed};
@@ -20,11 +19,7 @@ use crate::tools::web::facts::flaw::Flaw;
 use crate::tools::web::facts::plan::Copied;
 use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
-use crate::tools::web::render::relay::RelayInput;
 use config::ApacheConfig;
-
-/// Where Debian and Red Hat keep the file with Apache's process ID.
-const PID_FILES: [&str; 2] = ["/run/apache2/apache2.pid", "/run/httpd/httpd.pid"];
 
 /// The adapter, which finds and reads Apache and renders picored's files for it.
 pub struct Apache;
@@ -37,7 +32,6 @@ struct ApacheServer {
     gap: Option<Flaw>,
     /// The files that mention picored.
     traces: Traces,
-    last_edit: LastEdit,
 }
 
 impl Adapter for Apache {
@@ -52,21 +46,15 @@ impl Adapter for Apache {
     fn read(&self, instance: WebInstance) -> Box<dyn WebServer> {
         let mut reading = ConfigReading::new(&instance.place);
         let config = ApacheConfig::read(&instance, &mut reading);
-        Box::new(ApacheServer {
-            instance,
-            config,
-            gap: reading.gap,
-            traces: reading.traces,
-            last_edit: reading.last_edit,
-        })
+        Box::new(ApacheServer { instance, config, gap: reading.gap, traces: reading.traces })
     }
 
     fn render(&self, input: &HandOverInput<'_>) -> Rendered {
         render::hand_over(input)
     }
 
-    fn render_relay(&self, relay: &RelayInput, _: &Copied) -> Rendered {
-        render::relay_alone(relay)
+    fn render_relay(&self, input: &HandOverInput<'_>) -> Rendered {
+        render::relay_alone(input)
     }
 }
 
@@ -97,6 +85,7 @@ impl WebServer for ApacheServer {
 
     fn copy_settings(&self, copied: &mut Copied) {
         copied.set(render::ADDRESS_HEADER_KEY, &self.config.first_arguments("RemoteIPHeader").first());
+        copied.set(render::PROXY_PROTOCOL_KEY, &self.config.has("RemoteIPProxyProtocol"));
         copied.set(render::HEADERS_KEY, &self.header_names());
     }
 
@@ -127,14 +116,9 @@ impl WebServer for ApacheServer {
         Changes { diff: Vec::new(), notes }
     }
 
-    fn reload_obstacle(&self) -> Option<String> {
-        let WebInstance { name, place, process, .. } = &self.instance;
-        if place.is_container() {
-            return Some(format!("picored cannot reload {name} in a container; run `picored install`"));
-        }
-        // Apache writes the file with its process ID again at each graceful restart.
-        let written_at = PID_FILES.iter().filter_map(|file| changed_at(place, file.as_ref())).max();
-        self.last_edit.obstacle(name, written_at.max(process.clone()?.master().started_at()))
+    fn test(&self) -> Result<(), String> {
+        self.instance.require_host()?;
+        run(&[self.program(), "-t"]).map(drop)
     }
 
     /// Reloads Apache on the host. In a container, that is left to the operator: a graceful restart with a wrong file ends
@@ -143,9 +127,8 @@ impl WebServer for ApacheServer {
         if self.instance.place.is_container() {
             return Ok(Reloaded::ByOperator);
         }
-        let program = if self.instance.name == "httpd" { "httpd" } else { "apache2ctl" };
-        run(&[program, "-t"])?;
-        run(&[program, "-k", "graceful"]).map(|_| Reloaded::Done)
+        self.test()?;
+        run(&[self.program(), "-k", "graceful"]).map(|_| Reloaded::Done)
     }
 
     fn names(&self) -> Vec<String> {
@@ -157,6 +140,7 @@ impl WebServer for ApacheServer {
     }
 
     fn add_challenges(&self, challenges: &mut Challenges) {
+        challenges.webroots.extend(self.config.document_roots());
         for words in self.config.lines_with(CHALLENGE_WORD) {
             match Vec::from_iter(words.iter().map(|word| trimmed(word)))[..] {
                 // The folder from which Apache serves the ACME client's tokens.
@@ -176,6 +160,11 @@ impl WebServer for ApacheServer {
 }
 
 impl ApacheServer {
+    /// The program that tests and reloads Apache.
+    fn program(&self) -> &'static str {
+        if self.instance.name == "httpd" { "httpd" } else { "apache2ctl" }
+    }
+
     /// Whether a rule uses the connection's address. After a hand-over, that is the sending server's and not the
     /// visitor's.
     fn uses_connection(&self) -> bool {

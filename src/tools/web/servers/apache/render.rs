@@ -1,53 +1,75 @@
 //! Renders the files that Apache includes for the hand-over and the relay.
 //!
-//! The templates get their values as JSON. A list of *rows* repeats some lines, and `only_if` keeps or drops them. A
-//! *peer* is a server that takes this one's visitors. The *plan* lists this server's sites and peers, and stores some
-//! of the operator's settings.
-//!
-//! Apache needs two pools of connections for each peer, so the peer's address is written in two ways. Connections to
-//! its `kept_host` stay open for later requests, and those to its `host` do not. The *unkept* sites, which are those
-//! with a primary, use only `host`.
-
-use core::net::IpAddr;
+//! Apache chooses its settings for a connection by the URL. An address in its usual spelling leads to a pool of kept
+//! connections, which only a peer with a fixed address has. picored's own spelling leads to a new connection.
 
 use serde_json::{Value, json};
 
-use crate::tools::web::render::hand_over::{HandOverInput, Rendered, attempts, keeps_connections, one_of};
-use crate::tools::web::render::relay::RelayInput;
-use crate::tools::web::render::template::{Templates, merged, only_if, rows, templates};
+use crate::tools::web::marks::{SPELLING_PATTERN, SPELLINGS, in_url};
+use crate::tools::web::render::hand_over::{
+    HOP, HandOverInput, Rendered, keeps_connections, one_of, patterns,
+};
+use crate::tools::web::render::template::{Templates, only_if, rows, templates};
 
 /// The plan's key for the operator's own `RemoteIPHeader`.
 pub const ADDRESS_HEADER_KEY: &str = "apache_header";
+/// The plan's key for whether the operator has set `RemoteIPProxyProtocol`.
+pub const PROXY_PROTOCOL_KEY: &str = "apache_proxy_protocol";
 /// The plan's key for the response headers that the operator's configuration sets. After a hand-over, both servers would
 /// set them.
 pub const HEADERS_KEY: &str = "apache_response_headers";
-const TEMPLATES: Templates = templates! { "apache-relay.conf" "apache-servers.conf" "apache.conf" };
+const TEMPLATES: Templates = templates! {
+    "apache-guarded.conf" "apache-list.conf" "apache-relay.conf" "apache-verify.conf" "apache-write.conf" "apache.conf"
+};
+/// All addresses. Apache refuses the prefix length 0.
+const EVERYBODY: &str = "0.0.0.0/1 128.0.0.0/1 ::/1 8000::/1";
 
 /// Renders the file for an operator who wants only the relay.
-pub fn relay_alone(relay: &RelayInput) -> Rendered {
-    vec![("apache.conf", TEMPLATES.file("apache-relay.conf", &relay.values(json!({}))))]
+pub fn relay_alone(input: &HandOverInput<'_>) -> Rendered {
+    vec![("apache.conf", TEMPLATES.file("apache-relay.conf", &values(input)))]
 }
 
 /// Renders the file that picored's line includes.
 pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
-    let HandOverInput { own, relay, .. } = *input;
-    let header: Option<String> = own.plan.copied.get(ADDRESS_HEADER_KEY);
-    let response_headers: Vec<String> = own.plan.copied.get(HEADERS_KEY).unwrap_or_default();
-    let relay_text = TEMPLATES.render("apache-relay.conf", &relay.values(json!({})));
+    vec![("apache.conf", TEMPLATES.file("apache.conf", &values(input)))]
+}
 
-    let kept_hosts = Vec::from_iter(own.plan.peers.iter().map(|peer| other_spelling(peer.addr)));
-    let with_kept_host = |(peer, host): (&Value, &String)| merged(peer, json!({ "kept_host": host }));
-    let peers = Vec::from_iter(input.peers().iter().zip(&kept_hosts).map(with_kept_host));
-    let unkept_sites = own.plan.sites.iter().filter(|site| !keeps_connections(site));
+fn values(input: &HandOverInput<'_>) -> Value {
+    let plan = &input.own.plan;
+    let marks = plan.marks.display();
+    let header: Option<String> = plan.copied.get(ADDRESS_HEADER_KEY);
+    let response_headers: Vec<String> = plan.copied.get(HEADERS_KEY).unwrap_or_default();
+    let unkept_sites = plan.sites.iter().filter(|site| !keeps_connections(site));
+    let pooled_hosts = Vec::from_iter(input.pooled().iter().map(|peer| in_url(peer.addr)));
+    let pooled = input.pooled().iter().map(|peer| json!({ "address": peer.addr, "host": in_url(peer.addr) }));
 
-    let values = input.values(json!({
-        // The relay's rules, if picored's line is to bring them too.
-        "relays": rows("relay", relay.is_in_line.then_some(relay_text)),
-        // The order in which the peers are tried.
-        "attempts": attempts(&peers),
-        "peers": peers,
-        "hosts_pattern": one_of(input.hosts().iter().chain(&kept_hosts)),
+    // Apache's list of proxies is fixed. If a sender can have any address, the list has all, and only the proof counts.
+    let has_own_way = header.is_some() || plan.copied.get(PROXY_PROTOCOL_KEY) == Some(true);
+    let (senders, sender_patterns) = if input.own.is_open && !has_own_way {
+        (EVERYBODY.into(), vec![".*".into()])
+    } else {
+        // An empty list is refused.
+        let listed = input.fixed_senders().into_iter().map(|addr| format!(" {addr}"));
+        (format!("{HOP}{}", String::from_iter(listed)), patterns(input.fixed_senders()))
+    };
+    let is_proved = format!(
+        "-f '{marks}/leases/%{{CONN_REMOTE_ADDR}}' || (req_novary('Picored-Secret') =~ /^[0-9a-f]{{32}}$/ && \
+         -f '{marks}/senders/%{{CONN_REMOTE_ADDR}}/%{{req_novary:Picored-Secret}}')"
+    );
+    let forgeries = sender_patterns.iter().map(|pattern| {
+        format!("%{{CONN_REMOTE_ADDR}} != %{{REMOTE_ADDR}} && %{{CONN_REMOTE_ADDR}} =~ /^({pattern})$/ && !({is_proved})")
+    });
+
+    input.values(json!({
+        "pooled": Value::from_iter(pooled),
+        "pooled_pattern": one_of(&pooled_hosts),
+        "spellings": rows("spelling", SPELLINGS),
+        "spelling_pattern": SPELLING_PATTERN,
         "unkept_pattern": one_of(unkept_sites.flat_map(|site| site.all_names())),
+        "senders": senders,
+        "forgeries": rows("condition", forgeries),
+        // A request that one of our servers has made itself, and not on behalf of a visitor.
+        "from_server": format!("-z req_novary('X-Forwarded-For') && -f '{marks}/senders/%{{REMOTE_ADDR}}/known'"),
         // The visitor's address travels in the operator's `RemoteIPHeader` if he has one, and otherwise in picored's
         // own.
         "own_header": only_if(header.is_none()),
@@ -56,24 +78,6 @@ pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
         // The name of a file that must exist for the marks to count. `running` is a link to the daemon's entry in
         // /proc, so the marks lapse when the daemon dies. A container does not see that entry, so it uses `ready`,
         // which always exists.
-        "running": if own.plan.container.is_some() { "ready" } else { "running" },
-    }));
-    vec![("apache.conf", TEMPLATES.file("apache.conf", &values))]
-}
-
-/// The same address, written in another way. Apache has one pool of connections for each URL, so a second pool needs that.
-fn other_spelling(addr: IpAddr) -> String {
-    match addr {
-        // inet_aton(3) takes the last two bytes as one number, so 192.0.2.1 is also 192.0.513.
-        IpAddr::V4(addr) => {
-            let [a, b, c, d] = addr.octets();
-            format!("{a}.{b}.{}", u16::from_be_bytes([c, d]))
-        }
-        // The last two groups may be written like an IPv4 address.
-        IpAddr::V6(addr) => {
-            let [start @ .., _, _] = addr.segments().map(|group| format!("{group:x}"));
-            let [.., a, b, c, d] = addr.octets();
-            format!("[{}:{a}.{b}.{c}.{d}]", start.join(":"))
-        }
-    }
+        "running": if plan.container.is_some() { "ready" } else { "running" },
+    }))
 }

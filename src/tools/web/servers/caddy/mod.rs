@@ -19,7 +19,6 @@ use super::adapter::{
     version_in,
 };
 use super::directives::{Directive, Syntax, blocks_with_line};
-use super::last_edit::{LastEdit, changed_at};
 use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
 use crate::tools::host::place::process::{Process, option};
@@ -29,14 +28,11 @@ use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::{Copied, HandOverPlan};
 use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
-use crate::tools::web::render::relay::RelayInput;
 use addresses::SeenAddress;
 use render::CaddySettings;
 
 /// The usual path of the Caddyfile.
 const FILE: &str = "/etc/caddy/Caddyfile";
-/// Caddy saves each configuration that it loads below one of these folders: in the packages, as root, and in its image.
-const CONFIG_HOMES: [&str; 3] = ["/var/lib/caddy/.config", "/root/.config", "/config"];
 
 /// The adapter, which finds and reads Caddy and renders picored's files for it.
 pub struct Caddy;
@@ -52,7 +48,6 @@ struct CaddyServer {
     gap: Option<Flaw>,
     /// The files that mention picored.
     traces: Traces,
-    last_edit: LastEdit,
 }
 
 impl Adapter for Caddy {
@@ -74,22 +69,15 @@ impl Adapter for Caddy {
 
         let mut reading = ConfigReading::new(&instance.place);
         let tree = Directive::read(&mut reading, &file, Syntax::Caddy);
-        Box::new(CaddyServer {
-            instance,
-            file,
-            tree,
-            gap: reading.gap,
-            traces: reading.traces,
-            last_edit: reading.last_edit,
-        })
+        Box::new(CaddyServer { instance, file, tree, gap: reading.gap, traces: reading.traces })
     }
 
     fn render(&self, input: &HandOverInput<'_>) -> Rendered {
         render::hand_over(input)
     }
 
-    fn render_relay(&self, relay: &RelayInput, _: &Copied) -> Rendered {
-        render::relay_alone(relay)
+    fn render_relay(&self, input: &HandOverInput<'_>) -> Rendered {
+        render::relay_alone(input)
     }
 }
 
@@ -161,13 +149,10 @@ impl WebServer for CaddyServer {
         advice::changes(&self.tree, &survey.plan)
     }
 
-    fn reload_obstacle(&self) -> Option<String> {
-        let WebInstance { name, place, process, .. } = &self.instance;
-        let saved_at = CONFIG_HOMES.iter().map(|home| format!("{home}/caddy/autosave.json"));
-        let saved_at = saved_at.filter_map(|file| changed_at(place, file.as_ref())).max();
-        let obstacle = self.last_edit.obstacle(name, saved_at.max(process.as_ref()?.started_at()))?;
-        // Caddy neither loads nor saves a configuration that it has already.
-        Some(obstacle + " (after a change of only comments, `caddy reload` needs --force)")
+    /// `caddy validate` would go further, but it creates the sites' log files as root.
+    fn test(&self) -> Result<(), String> {
+        self.instance.require_host()?;
+        run(&["caddy", "adapt", "--adapter", "caddyfile", "--config", &self.file.to_string_lossy()]).map(drop)
     }
 
     fn reload(&self) -> Result<Reloaded, String> {

@@ -10,6 +10,11 @@ use crate::tools::web::servers::directives::Directive;
 /// Adds the ways in which one `server` block answers challenges to `challenges`: the folders from which it serves
 /// tokens, and whether it has a rule of its own.
 pub fn add(server: &Directive, challenges: &mut Challenges) {
+    if let Some(root) = site_root(server) {
+        for name in server.children("server_name").iter().flat_map(|list| &list.words[1..]) {
+            challenges.webroots.insert(name.to_ascii_lowercase(), root.into());
+        }
+    }
     for location in server.find("location") {
         let path = trimmed(location.word(location.words.len() - 1));
         if !path.contains(CHALLENGE_WORD) && !path.ends_with(".well-known") {
@@ -36,6 +41,15 @@ pub fn renewals(server: &Directive) -> Vec<Renewal> {
         }
     }
     renewals
+}
+
+/// The `root` of the block's `location /`, or else of the block itself.
+fn site_root(server: &Directive) -> Option<&str> {
+    let mut blocks = server.children("location");
+    blocks.retain(|location| location.word(1) == "/");
+    blocks.push(server);
+    let root = blocks.into_iter().find_map(|block| block.children("root").first().copied())?;
+    Some(trimmed(root.word(1)))
 }
 
 /// The folder from which the location for this URL `path` serves tokens, if it does.

@@ -24,7 +24,6 @@ use super::adapter::{
     WebServer, run, version_in,
 };
 use super::directives::{Directive, Syntax, blocks_named, blocks_with_line};
-use super::last_edit::LastEdit;
 use super::reading::ConfigReading;
 use super::traces::{LINE, Traces};
 use crate::tools::host::place::process::{Process, option};
@@ -35,7 +34,6 @@ use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::Copied;
 use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
-use crate::tools::web::render::relay::RelayInput;
 use settings::NginxSettings;
 use values::is_on;
 
@@ -68,7 +66,6 @@ struct NginxServer {
     gap: Option<Flaw>,
     /// The files that mention picored.
     traces: Traces,
-    last_edit: LastEdit,
 }
 
 impl Adapter for Nginx {
@@ -86,23 +83,15 @@ impl Adapter for Nginx {
         let tree = Directive::read(&mut reading, &file, Syntax::Nginx);
         let master = reload::master(&instance, &tree);
         let http = tree.block.into_iter().find(|block| block.word(0) == "http").unwrap_or_default();
-        Box::new(NginxServer {
-            instance,
-            file,
-            master,
-            http,
-            gap: reading.gap,
-            traces: reading.traces,
-            last_edit: reading.last_edit,
-        })
+        Box::new(NginxServer { instance, file, master, http, gap: reading.gap, traces: reading.traces })
     }
 
     fn render(&self, input: &HandOverInput<'_>) -> Rendered {
         render::hand_over(input)
     }
 
-    fn render_relay(&self, relay: &RelayInput, copied: &Copied) -> Rendered {
-        render::relay_alone(relay, copied)
+    fn render_relay(&self, input: &HandOverInput<'_>) -> Rendered {
+        render::relay_alone(input)
     }
 }
 
@@ -227,8 +216,9 @@ impl WebServer for NginxServer {
         Changes { diff: Vec::new(), notes }
     }
 
-    fn reload_obstacle(&self) -> Option<String> {
-        self.last_edit.obstacle(&self.instance.name, self.master.as_ref().and_then(reload::loaded_at))
+    fn test(&self) -> Result<(), String> {
+        self.instance.require_host()?;
+        reload::test(&self.instance, &self.file).map(drop)
     }
 
     fn reload(&self) -> Result<Reloaded, String> {

@@ -4,7 +4,7 @@
 use core::time::Duration;
 use std::fs;
 use std::path::Path;
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use rustix::process::Signal;
 
@@ -76,12 +76,6 @@ fn wait_for_workers(master: &Process, old: &[Process]) -> Result<(), String> {
         std::thread::sleep(PAUSE);
     }
     Err("it has refused its configuration; its log says why".into())
-}
-
-/// When nginx last loaded its configuration. It starts new workers then. It also replaces a worker that has crashed, so the
-/// oldest one counts.
-pub fn loaded_at(master: &Process) -> Option<SystemTime> {
-    workers(master).iter().filter_map(Process::started_at).min()
 }
 
 /// The master's children that take requests. A worker that is shutting down has another title.

@@ -1,8 +1,5 @@
 //! Renders the files that nginx includes for the hand-over and the relay.
 //!
-//! The templates get their values as JSON. A list of *rows* repeats a part of a template, once for each row, and
-//! `only_if` keeps or drops a part. A *peer* is a server that takes this one's visitors.
-//!
 //! A *pool* is an `upstream` for one host name and one peer. A *kept* pool leaves idle connections open, and an
 //! *unkept* one does not. nginx also sends requests to itself, for example to try the peers after its application has
 //! failed. Those use the *own* pools, one for each host name, and come from the loopback address [`HOP`].
@@ -11,13 +8,14 @@ use serde_json::{Value, json};
 
 use super::error_pages::ErrorPages;
 use super::settings::{self, NginxSettings};
-use crate::tools::web::facts::plan::{Copied, SharedSite};
+use crate::tools::web::facts::plan::SharedSite;
 use crate::tools::web::facts::trust::HASHED_FOLDER;
+use crate::tools::web::marks::in_url;
 use crate::tools::web::render::hand_over::{
-    HOP, HandOverInput, KEPT_MAX, ODD, Rendered, escaped, keeps_connections, one_of,
+    HOP, HandOverInput, KEPT_MAX, ODD, Rendered, escaped, keeps_connections, one_of, patterns,
 };
-use crate::tools::web::render::relay::RelayInput;
 use crate::tools::web::render::template::{Templates, merged, only_if, rows, templates};
+use crate::tools::web::servers::adapter::outside_of;
 use crate::tools::web::servers::directives::Directive;
 
 /// The key under which `plan.json` stores nginx's version.
@@ -26,40 +24,36 @@ pub const VERSION_KEY: &str = "nginx_version";
 /// has a file for each trusted CA, so that only the necessary ones are loaded.
 const HASHED_FOLDER_VERSION: [u32; 3] = [1, 19, 4];
 const TEMPLATES: Templates = templates! {
-    "nginx-http.conf" "nginx-peer.conf" "nginx-proxy.conf" "nginx-relay-alone.conf" "nginx-relay.conf"
-    "nginx-restore-captures.conf" "nginx-save-captures.conf" "nginx.conf"
+    "nginx-guarded.conf" "nginx-http.conf" "nginx-proxy.conf" "nginx-relay-alone.conf" "nginx-relay.conf"
+    "nginx-restore-captures.conf" "nginx-save-captures.conf" "nginx-verify.conf" "nginx-webroots.conf" "nginx.conf"
 };
 /// The variables that [`VISITOR_PATTERN`] is matched against.
 const VISITOR_FACTS: &str =
-    "$https $server_port $ssl_client_verify $realip_remote_addr $http_x_forwarded_for|$http_user_agent";
-/// The pattern that tells a visitor's request from others. `PORT` and `SERVERS` are replaced when it is rendered. It
+    "$https $server_port $ssl_client_verify $picored_sender $http_x_forwarded_for|$http_user_agent";
+/// The pattern that tells a visitor's request from others. `PORT` is replaced when it is rendered. It
 /// demands that
 /// - the request comes by HTTPS to the site's port, without a client certificate;
 /// - it does not come from one of our servers, unless it has X-Forwarded-For, as a request through a tunnel does;
 /// - its User-Agent does not begin with `picored`, as that of a health check does.
-///
-/// `SERVERS` has only the first of the servers' patterns. For a request from the other servers, the template drops the
-/// facts before it tests them.
-const VISITOR_PATTERN: &str = r"on\sPORT\sNONE\s(?!(?:SERVERS)\s\|)[^|]*\|(?!picored)";
+const VISITOR_PATTERN: &str = r"on\sPORT\sNONE\s(?!known\s\|)[^|]*\|(?!picored)";
 /// The most idle connections in all pools together. nginx counts them against `worker_connections`, which is often 768.
 const ALL_KEPT_MAX: usize = 256;
-/// How long nginx waits for a peer's answer in its first attempt at a GET. If the peer is dead, new connections to it
-/// fail next, and the visitor has waited less than 15 s in all.
-const FIRST_ATTEMPT_SECS: usize = 10;
 
-/// Renders the file for an operator who wants only the relay. `copied` has the settings that were copied from his
-/// configuration.
-pub fn relay_alone(relay: &RelayInput, copied: &Copied) -> Rendered {
-    let settings: NginxSettings = copied.get(settings::KEY).unwrap_or_default();
-    let values = relay.values(json!({ "captures": captures(settings.captures) }));
-    vec![("nginx.conf", TEMPLATES.file("nginx-relay-alone.conf", &values))]
+/// Renders the file for an operator who wants only the relay.
+pub fn relay_alone(input: &HandOverInput<'_>) -> Rendered {
+    render(input, values(input), &[("nginx.conf", "nginx-relay-alone.conf")])
 }
 
 /// Renders the file that picored's line includes, and the files that go with it.
 pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
-    let mut values = values(input);
-    let mut files = Rendered::new();
+    // A block may have both lines, so the relay's locations get other names here.
+    let values = merged(&values(input), json!({ "label": "picored_web" }));
+    render(input, values, &["nginx-proxy.conf", "nginx-http.conf", "nginx.conf"].map(|name| (name, name)))
+}
 
+/// Renders each file from its template, and adds the certificates that they refer to.
+fn render(input: &HandOverInput<'_>, mut values: Value, templates: &[(&'static str, &str)]) -> Rendered {
+    let mut files = Rendered::new();
     let version: Vec<u32> = input.own.plan.copied.get(VERSION_KEY).unwrap_or_default();
     // If possible, nginx verifies the peers with the hashed folder. `pem` has the trusted certificates that this folder
     // lacks.
@@ -70,10 +64,7 @@ pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
         values["hashed_folders"] = rows("hashed_folder", [HASHED_FOLDER]);
         files.push(("unhashed.pem", pem.into()));
     }
-    files.extend(
-        ["nginx-proxy.conf", "nginx-http.conf", "nginx.conf"]
-            .map(|name| (name, TEMPLATES.file(name, &values))),
-    );
+    files.extend(templates.iter().map(|&(file, template)| (file, TEMPLATES.file(template, &values))));
     files
 }
 
@@ -86,27 +77,33 @@ fn values(input: &HandOverInput<'_>) -> Value {
         own.plan.copied.get(settings::KEY).unwrap_or_else(|| NginxSettings::of(&Directive::default(), false));
     let port = input.port().to_string();
 
+    let pooled = input.pooled();
     let kept_pools = pools(input, &keeps_connections);
     let own_pools = Vec::from_iter(own.plan.sites.iter().flat_map(SharedSite::all_names));
     // The idle connections are shared out among the pools. An own pool counts twice, because nginx has both ends of its
     // connections.
     let kept = ALL_KEPT_MAX / (kept_pools.len() + 2 * own_pools.len()).max(1);
 
-    // All peers with their numbers, as in `1=192.0.2.1 2=192.0.2.2 `.
-    let numbered = input.hosts().into_iter().zip(1..).map(|(host, number)| format!("{number}={host} "));
+    // The peers with pools, as in `1=192.0.2.1 2=192.0.2.2 `.
+    let numbered = (1..).zip(pooled).map(|(number, peer)| format!("{number}={} ", in_url(peer.addr)));
+    // In the regular expression for a site's list, the secret and two groups for each earlier place come first.
+    let places = input.places().into_iter().zip((2..).step_by(2));
+    let places = places
+        .map(|(place, group)| merged(&place, json!({ "host_group": group, "address_group": group + 1 })));
     // The addresses that may name a visitor in a header: nginx itself, our servers, and the proxies that the operator
-    // trusts.
-    let trusted = [HOP.into()].into_iter().chain(input.senders()).chain(copied.trusted.clone());
+    // trusts anyway.
+    let senders = outside_of(&Vec::from_iter(copied.trusted.clone()), &input.fixed_senders());
+    let trusted = [HOP.into()].into_iter().chain(senders.clone()).chain(copied.trusted.clone());
     let timeout_pages = copied.timeouts.as_ref().map(|timeouts| timeouts.pages.clone()).unwrap_or_default();
-    let relay = input.relay.values(json!({ "label": "picored_web", "captures": captures(copied.captures) }));
 
     input.values(json!({
         "pools": kept_pools,
         "unkept_pools": pools(input, &|site| !keeps_connections(site)),
         "own_pools": rows("name", own_pools),
         "kept": kept.clamp(1, KEPT_MAX),
-        "first_attempt": FIRST_ATTEMPT_SECS,
-        "all_peers": String::from_iter(numbered),
+        "places": Value::from_iter(places),
+        "fixed_senders": rows("pattern", patterns(senders)),
+        "pooled_hosts": String::from_iter(numbered),
         "hop": HOP,
         "hop_pattern": escaped(HOP),
         // The address at which nginx reaches itself. If some `listen` names an address, an own pool serves only this
@@ -116,7 +113,7 @@ fn values(input: &HandOverInput<'_>) -> Value {
         // Matches half of the visitors' addresses. Those visitors try the second peer first.
         "odd": ODD,
         "visitor_facts": VISITOR_FACTS,
-        "visitor_pattern": VISITOR_PATTERN.replace("PORT", &port).replace("SERVERS", &input.server_patterns()[0]),
+        "visitor_pattern": VISITOR_PATTERN.replace("PORT", &port),
         "trusted": rows("network", trusted),
         "address_headers": rows("header", &copied.address_headers),
         // The directives that keep a filter or a limit of the operator's from applying twice.
@@ -129,20 +126,18 @@ fn values(input: &HandOverInput<'_>) -> Value {
         // The settings have `timeouts` only for a container.
         "in_container": only_if(copied.timeouts.is_some()),
         "unset_timeouts": rows("protocol", copied.timeouts.iter().flat_map(|timeouts| &timeouts.unset)),
-        "relay": TEMPLATES.render("nginx-relay.conf", &relay),
         "captures": captures(copied.captures),
     }))
 }
 
 /// The template's rows for the pools of connections: one for each name and peer of the chosen sites.
 fn pools(input: &HandOverInput<'_>, is_chosen: &dyn Fn(&SharedSite) -> bool) -> Vec<Value> {
-    let peers = input.peers();
     let mut pools = Vec::new();
-    for site in input.own.plan.sites.iter().filter(|site| is_chosen(site)) {
-        for name in site.all_names() {
-            let of_site = site.peers.iter().filter_map(|&position| peers.get(position));
-            pools.extend(of_site.map(|peer| merged(peer, json!({ "name": name }))));
-        }
+    for name in input.own.plan.sites.iter().filter(|site| is_chosen(site)).flat_map(SharedSite::all_names) {
+        let peers = (1..).zip(input.pooled());
+        pools.extend(
+            peers.map(|(number, peer)| json!({ "name": name, "number": number, "host": in_url(peer.addr) })),
+        );
     }
     pools
 }

@@ -12,11 +12,12 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use super::folder::WatchedFolder;
+use super::folder::{BOOT_NAME, FILE_NAME, WatchedFolder};
 use super::render::{self, KEY, TraefikSettings, VALUES_FILE};
 use crate::encoding::hash::Fnv;
 use crate::encoding::json;
-use crate::tools::web::facts::plan::HandOverPlan;
+use crate::tools::web::facts::book::PeerBook;
+use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
 use crate::tools::web::marks::{self, NameMarks};
 use crate::tools::web::request::{fetch_at_any_port, request};
 
@@ -40,6 +41,8 @@ pub fn follow_marks(plan: &HandOverPlan, own_folder: &str) -> Result<(), String>
     file.folder.lock(LOCK_WAIT_MAX)?;
     let new = file.render();
     file.folder.write_file(&new.text)?;
+    // The new text refuses the writes that have no grant.
+    file.folder.remove_file(BOOT_NAME);
     file.wait_until_loaded(&new.revision)
 }
 
@@ -55,7 +58,7 @@ pub fn replace_and_test(plan: &HandOverPlan, own_folder: &str) -> Result<(), Str
     if result.is_err() {
         match old_text {
             Some(text) => file.folder.write_file(&text)?,
-            None => file.folder.remove_file(),
+            None => file.folder.remove_file(FILE_NAME),
         }
     }
     result
@@ -79,7 +82,7 @@ pub fn check(plan: &HandOverPlan, own_folder: &str) -> Result<(), String> {
 struct TraefikFile<'a> {
     folder: WatchedFolder,
     plan: &'a HandOverPlan,
-    /// The template's values that do not depend on the sites' marks. The install has stored them.
+    /// The template's values that do not depend on the sites' marks.
     values: Value,
 }
 
@@ -96,30 +99,28 @@ impl<'a> TraefikFile<'a> {
 
         let path = format!("{own_folder}/{VALUES_FILE}");
         let bytes = fs::read(&path).map_err(|error| format!("{path}: {error}"))?;
-        let mut values = json::read(&bytes).map_err(|error| format!("{path}: {error}"))?;
-        render::skip_in_relay(&mut values, &marks::marked_absent(plan));
+        let values = json::read(&bytes).map_err(|error| format!("{path}: {error}"))?;
         Ok(Some(Self { folder: WatchedFolder::open(settings.folder)?, plan, values }))
     }
 
     /// The content that the file should have with the current marks.
     fn render(&self) -> Content {
-        // The revision is a part of the text, so it is the hash of the text with an empty revision.
-        let without_revision = self.text_with_current_marks("");
-        let revision = format!("{:08x}", Fnv::start().write(without_revision.as_bytes()).hash());
-        let mut text = self.text_with_current_marks(&revision);
+        let (mut plan, book) = (self.plan.clone(), PeerBook::read(&self.plan.marks).unwrap_or_default());
+        plan.adopt(&book);
+        let values = render::with_book(&self.values, &plan, &book, &|addr| marks::has_lease(&plan, addr));
+        let current = |site: &SharedSite, name: &str| marks::of_name(&plan, site, name);
 
-        // The text is padded to the size that it would have with all marks set. A later text then needs no more disk space,
+        // The revision is a part of the text, so it is the hash of the text with an empty revision.
+        let without_revision = render::with_marks(&plan, &values, "", &current);
+        let revision = format!("{:08x}", Fnv::start().write(without_revision.as_bytes()).hash());
+        let mut text = render::with_marks(&plan, &values, &revision, &current);
+
+        // The text is padded to the size that it would have with all marks set, and no lease. A later text then needs no more disk space,
         // and can be written on a full disk.
-        let longest = render::with_marks(self.plan, &self.values, &revision, &|_, _| ALL_MARKS).len();
+        let without_leases = render::with_book(&self.values, &plan, &book, &|_| false);
+        let longest = render::with_marks(&plan, &without_leases, &revision, &|_, _| ALL_MARKS).len();
         text += &"\n".repeat(longest.saturating_sub(text.len()));
         Content { text, revision }
-    }
-
-    /// Renders the file for the marks that are set now, with this revision in it.
-    fn text_with_current_marks(&self, revision: &str) -> String {
-        render::with_marks(self.plan, &self.values, revision, &|site, name| {
-            marks::of_name(self.plan, site, name)
-        })
     }
 
     /// Waits until Traefik answers with this revision. If it does not answer at all, that is no error: it reads the file

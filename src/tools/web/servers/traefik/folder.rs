@@ -16,6 +16,8 @@ use crate::tools::host::place::{Place, link_to, open_shared_folder};
 
 /// The name of picored's file.
 pub const FILE_NAME: &str = "picored.yml";
+/// The name of the file that refuses writes after a boot.
+pub const BOOT_NAME: &str = "picored-boot.yml";
 /// The name of the spare file. Traefik does not read a file with this ending.
 const SPARE_NAME: &str = ".picored.spare";
 const LOCK_RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -68,8 +70,8 @@ impl WatchedFolder {
         self.exchange_with_spare(text).map_err(|error| cannot_write(&self.path, &error))
     }
 
-    pub fn remove_file(&self) {
-        let _ = fs::remove_file(link_to(&self.handle).join(FILE_NAME));
+    pub fn remove_file(&self, name: &str) {
+        let _ = fs::remove_file(link_to(&self.handle).join(name));
     }
 
     /// Writes the text into the spare file, and swaps that with the real one.

@@ -33,7 +33,6 @@ use crate::tools::web::facts::learned::Renewal;
 use crate::tools::web::facts::plan::{Copied, HandOverPlan};
 use crate::tools::web::facts::survey::WebSurvey;
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered};
-use crate::tools::web::render::relay::RelayInput;
 use options::StaticConfig;
 use render::TraefikSettings;
 
@@ -84,12 +83,22 @@ impl Adapter for Traefik {
     }
 
     /// Traefik has no file for the relay alone. The relay is a part of picored's one file.
-    fn render_relay(&self, _: &RelayInput, _: &Copied) -> Rendered {
+    fn render_relay(&self, _: &HandOverInput<'_>) -> Rendered {
         Rendered::new()
     }
 
     fn follow_marks(&self, plan: &HandOverPlan, folder: &str) -> Result<(), String> {
         file::follow_marks(plan, folder)
+    }
+
+    fn boot_rules(&self, plan: &HandOverPlan) -> Vec<String> {
+        let Some(settings) = plan.copied.get::<TraefikSettings>(render::KEY) else { return Vec::new() };
+        if plan.sites.iter().all(|site| site.only_writer.is_none()) {
+            return Vec::new();
+        }
+        // tmpfiles.d(5) reads C's escapes in quotes, and `%` begins a specifier.
+        let copy = format!("{:?}", settings.folder.join(folder::BOOT_NAME)).replace('%', "%%");
+        vec![format!("C! {copy} - - - - {FOLDER}/{}", render::BOOT_FILE)]
     }
 }
 
@@ -146,9 +155,9 @@ impl WebServer for TraefikServer {
         Some(if written == self.folder { Vec::new() } else { vec![Flaw::Unknown] })
     }
 
-    /// Traefik watches its files, so the operator's edits are in effect already.
-    fn reload_obstacle(&self) -> Option<String> {
-        None
+    /// Only Traefik can test its file. It loads one without closing a connection, and without anything else that would wait.
+    fn test(&self) -> Result<(), String> {
+        self.reload().map(drop)
     }
 
     /// Writes picored's file again, and waits until Traefik has loaded it.

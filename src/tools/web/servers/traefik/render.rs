@@ -3,8 +3,7 @@
 //! In the first step, `install` or deploy stores the template's fixed values as JSON. The second step runs whenever a
 //! mark changes. It adds the values that depend on the marks, and fills in the template.
 //!
-//! A list of *rows* repeats a part of the template, once for each row, and `only_if` keeps or drops a part. An *entry
-//! point* is a port that Traefik listens at, and a *peer* is a server that can take this one's visitors.
+//! An *entry point* is a port that Traefik listens at.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -13,21 +12,25 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::tools::web::facts::book::PeerBook;
 use crate::tools::web::facts::plan::{HandOverPlan, SharedSite};
-use crate::tools::web::marks::NameMarks;
+use crate::tools::web::marks::{NameMarks, in_url};
 use crate::tools::web::render::hand_over::{HandOverInput, Rendered, one_of};
-use crate::tools::web::render::relay::{in_url, is_plain_name};
+use crate::tools::web::render::relay::is_plain_name;
 use crate::tools::web::render::template::{Templates, merged, only_if, templates};
 
 /// The key under which `plan.json` stores [`TraefikSettings`].
 pub const KEY: &str = "traefik";
 /// The file in picored's folder with the template's values that do not depend on the marks.
 pub const VALUES_FILE: &str = "traefik.json";
-const TEMPLATES: Templates = templates! { "traefik.yml" };
+/// The file in picored's folder that is copied into Traefik's at a boot.
+pub const BOOT_FILE: &str = "traefik-boot.yml";
+const TEMPLATES: Templates = templates! { "traefik-boot.yml" "traefik-read-only.yml" "traefik.yml" };
 /// A rule that matches no request, because a request's path is never empty.
 const NEVER: &str = "PathRegexp(`^$`)";
-/// An address at which nothing listens.
-const CLOSED_PORT: &str = "127.0.0.1:1";
+/// The rule for a write. A WebSocket counts as one.
+const WRITE: &str =
+    "(!(Method(`GET`) || Method(`HEAD`) || Method(`OPTIONS`)) || HeaderRegexp(`Upgrade`, `(?i)websocket`))";
 
 /// The facts about the operator's Traefik that picored's file depends on.
 #[derive(Serialize, Deserialize)]
@@ -47,22 +50,61 @@ pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
     let plan = &input.own.plan;
     let Some(settings) = plan.copied.get::<TraefikSettings>(KEY) else { return Rendered::new() };
     let hands_over = input.own.wants_hand_over == Some(true) && settings.secure.is_some();
-    let clients = Vec::from_iter(input.servers().iter().map(|addr| format!("ClientIP(`{addr}`)")));
 
-    let mut values = input.values(json!({
+    let values = input.values(json!({
         "hosts": hosts(plan.sites.iter().flat_map(SharedSite::all_names)),
         "first_name": plan.sites.iter().flat_map(|site| &site.names).find(|name| is_plain_name(name)),
-        "watched_folder": settings.folder,
         "entry_points": settings.entry_points,
         "secure": Vec::from_iter(&settings.secure),
+        "challenges": settings.challenges,
         "hands_over": only_if(hands_over),
-        // A rule for a request that one of our servers has made itself, and not on behalf of a visitor.
-        "from_server": format!("({}) && !HeaderRegexp(`X-Forwarded-For`, `.`)", clients.join(" || ")),
+        "fixed_senders": input.fixed_senders(),
+        "write": WRITE,
         // The certificates by which Traefik verifies the peers, if a site names CAs of its own.
         "authorities": Vec::from_iter(input.own.trust.private()),
     }));
-    values = merged(&values, relay_values(input, &settings));
-    vec![(VALUES_FILE, serde_json::to_string_pretty(&values).unwrap_or_default() + "\n")]
+
+    let guarded = plan.sites.iter().filter(|site| site.only_writer.is_some()).flat_map(SharedSite::all_names);
+    let at_boot = merged(&values, json!({ "read_only": [{ "label": "boot", "host": hosts(guarded) }] }));
+    vec![
+        (VALUES_FILE, serde_json::to_string_pretty(&values).unwrap_or_default() + "\n"),
+        (BOOT_FILE, TEMPLATES.file(BOOT_FILE, &at_boot)),
+    ]
+}
+
+/// Adds the values that depend on the other servers of the moment to those of the first step.
+pub fn with_book(
+    values: &Value,
+    plan: &HandOverPlan,
+    book: &PeerBook,
+    has_lease: &dyn Fn(IpAddr) -> bool,
+) -> Value {
+    let servers = book.senders.iter().chain(&book.own).map(|addr| format!(" || ClientIP(`{addr}`)"));
+    // The operator's `trustedIPs` keeps an address after picored has dropped it, or has been uninstalled.
+    let mut unleased: BTreeSet<IpAddr> =
+        serde_json::from_value(values["fixed_senders"].clone()).unwrap_or_default();
+    unleased.extend(&book.senders);
+    unleased.retain(|addr| !has_lease(*addr));
+    // Traefik sets X-Real-Ip to the client's address, unless a trusted client has sent one.
+    let claims = Vec::from_iter(unleased.iter().map(|addr| {
+        format!(
+            "ClientIP(`{addr}`) && (HeaderRegexp(`X-Forwarded-For`, `.`) || !Header(`X-Real-Ip`, `{addr}`))"
+        )
+    }));
+
+    let current = json!({
+        // A rule for a request that one of our servers has made itself, and not on behalf of a visitor.
+        "from_server": format!(
+            "(ClientIP(`127.0.0.1`) || ClientIP(`::1`){}) && !HeaderRegexp(`X-Forwarded-For`, `.`)",
+            String::from_iter(servers)
+        ),
+        "forgeries": only_if(!claims.is_empty() && values["hands_over"] == only_if(true)),
+        "names_visitor": claims.join(" || "),
+        "secret": book.secret(),
+        // Go's regular expressions have no `(?!)`. This one matches nothing either.
+        "secrets": if book.secrets.is_empty() { "$.".into() } else { book.secrets.join("|") },
+    });
+    merged(&merged(values, current), relay_values(values, plan, book, has_lease))
 }
 
 /// The template's values for the relay.
@@ -74,13 +116,18 @@ pub fn hand_over(input: &HandOverInput<'_>) -> Rendered {
 /// Each server passes the challenge to the next one in the ring. If that one is down, it uses the one after it, and so
 /// on.
 ///
-/// There is a row, a *hop*, for each other server. Hop N has the `host` of the server that is N places further on, and
+/// There is a row, a *hop*, for each other server. Hop N has the `url` of the server that is N places further on, and
 /// a `fallback`, which is the service to use if that server is down. Its rule `asked` matches a challenge for which
 /// this server is the Nth to be asked: one without the header for hop 1, and with the value N - 1 for the others.
-fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value {
-    let own = input.own.plan.addr();
-    let mut ring: Vec<IpAddr> =
-        if settings.challenges.is_empty() { Vec::new() } else { input.relay.peers.clone() };
+fn relay_values(
+    values: &Value,
+    plan: &HandOverPlan,
+    book: &PeerBook,
+    has_lease: &dyn Fn(IpAddr) -> bool,
+) -> Value {
+    let own = plan.addr();
+    let doors = doors(values);
+    let mut ring = if doors.is_empty() { Vec::new() } else { book.relayed.clone() };
     // The ring begins after this server's own address.
     ring.sort_by_key(|addr| (Some(*addr) < own, *addr));
 
@@ -95,13 +142,15 @@ fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value 
         } else {
             format!("Header(`Picored-Relay`, `{}`)", number - 1)
         };
-        json!({ "number": number, "host": in_url(*addr), "asked": asked, "fallback": service(number + 1) })
+        // A stranger could get a certificate by answering. So a server without a lease must show the site's certificate.
+        let url = format!("{}://{}", if has_lease(*addr) { "http" } else { "https" }, in_url(*addr));
+        json!({ "number": number, "url": url, "asked": asked, "fallback": service(number + 1) })
     });
     let hops = Vec::from_iter(numbered);
 
     json!({
-        "challenges": settings.challenges,
-        "relays": only_if(!settings.challenges.is_empty()),
+        "hop_doors": Vec::from_iter(hops.iter().flat_map(|hop| doors.iter().map(|door| merged(hop, door.clone())))),
+        "relay_doors": doors,
         "relay_service": service(1),
         // Whether there is any other server to ask.
         "asks": only_if(count > 0),
@@ -113,15 +162,14 @@ fn relay_values(input: &HandOverInput<'_>, settings: &TraefikSettings) -> Value 
     })
 }
 
-/// Makes the relay in `values` skip the `absent` addresses. It gets a closed port instead, as if those servers were down.
-pub fn skip_in_relay(values: &mut Value, absent: &BTreeSet<IpAddr>) {
-    for list in ["only_hop", "watched_hops"] {
-        for hop in values[list].as_array_mut().into_iter().flatten() {
-            if absent.iter().any(|addr| hop["host"] == in_url(*addr)) {
-                hop["host"] = CLOSED_PORT.into();
-            }
-        }
-    }
+/// The template's rows for the ways on which a challenge arrives: by HTTP, and from another server also by HTTPS.
+fn doors(values: &Value) -> Vec<Value> {
+    let plain = json!({ "door": "", "door_points": values["challenges"], "tls": "", "only_relayed": "" });
+    let secure = json!({
+        "door": "-tls", "door_points": values["secure"], "tls": "tls: {}",
+        "only_relayed": " && HeaderRegexp(`Picored-Relay`, `.`)",
+    });
+    [plain, secure].into_iter().take_while(|door| door["door_points"] != json!([])).collect()
 }
 
 /// The second step: renders Traefik's file from the `values` in [`VALUES_FILE`] and from each host name's marks.
@@ -165,16 +213,15 @@ pub fn with_marks(
 
     let with = |flag: &str| Vec::from_iter(passing.iter().filter(|row| row[flag] == true));
     let rows = json!({
-        "ways": ways, "passing": passing, "passing_all": with("passes_all"), "passing_writes": with("passes_writes"),
-        "out": out, "read_only": read_only, "revision": revision,
-        // A rule for a visitor's request: it was not handed over, is no health check, and was not made by one of our
-        // servers.
-        "visitor": format!(
-            "!HeaderRegexp(`Picored-Step`, `.`) && !HeaderRegexp(`User-Agent`, `^picored`) && !({})",
-            values["from_server"].as_str().unwrap_or(NEVER)
-        ),
-        "write": "(!(Method(`GET`) || Method(`HEAD`) || Method(`OPTIONS`)) || HeaderRegexp(`Upgrade`, `(?i)websocket`))",
-    });
+    "ways": ways, "passing": passing, "passing_all": with("passes_all"), "passing_writes": with("passes_writes"),
+    "out": out, "read_only": read_only, "revision": revision,
+    // A rule for a visitor's request: it was not handed over, is no health check, and was not made by one of our
+    // servers.
+    "visitor": format!(
+        "!HeaderRegexp(`Picored-Step`, `.`) && !HeaderRegexp(`User-Agent`, `^picored`) && !({})",
+        values["from_server"].as_str().unwrap_or(NEVER)
+    ),
+        });
     TEMPLATES.file("traefik.yml", &merged(values, rows))
 }
 

@@ -18,28 +18,43 @@ http:
       service: noop@internal
 
     # The relay for ACME challenges. Picored-Relay counts the servers that have lacked the token.
-    # for relays
-    picored-own-token:
-      rule: 'PathRegexp(`^/[.]well-known/acme-challenge/.*<<answer>>$`)'
+    # A server without a lease is asked by HTTPS, so each router has a twin for that.
+    # for relay_doors
+    picored-own-token<<door>>:
+      rule: 'PathRegexp(`^/[.]well-known/acme-challenge/.*<<answer>>$`)<<only_relayed>>'
       priority: 2000000013
-      entryPoints: <<challenges>>
+      entryPoints: <<door_points>>
+      <<tls>>
       middlewares: [picored-answer, picored-200]
       service: noop@internal
     # With allowACMEByPass, the other sites' routers would get their challenges.
-    picored-tokens:
-      rule: 'PathPrefix(`/.well-known/acme-challenge/`)'
+    picored-tokens<<door>>:
+      rule: 'PathPrefix(`/.well-known/acme-challenge/`)<<only_relayed>>'
       priority: 2000000011
-      entryPoints: <<challenges>>
+      entryPoints: <<door_points>>
+      <<tls>>
       middlewares: [picored-token]
       service: acme-http@internal
     # end
-    # for hops
-    picored-relay-<<number>>:
-      rule: '<<hosts>> && PathPrefix(`/.well-known/acme-challenge/`) && <<asked>>'
+    # for hop_doors
+    picored-relay-<<number>><<door>>:
+      rule: '<<hosts>> && PathPrefix(`/.well-known/acme-challenge/`) && <<asked>><<only_relayed>>'
       priority: 2000000012
-      entryPoints: <<challenges>>
+      entryPoints: <<door_points>>
+      <<tls>>
       middlewares: [picored-token, picored-relay-<<number>>, picored-ask]
       service: acme-http@internal
+    # end
+
+    # Traefik believes the headers of the addresses in `trustedIPs`. Without a lease, one of ours must show the secret.
+    # for forgeries
+    picored-forgery:
+      rule: '<<hosts>> && (<<names_visitor>>) && !HeaderRegexp(`Picored-Secret`, `^(<<secrets>>)$`)'
+      priority: 2000000009
+      entryPoints: <<secure>>
+      tls: {}
+      middlewares: [picored-412]
+      service: noop@internal
     # end
 
     # A write to a read-only server goes to the primary, or gets 503. A WebSocket counts as a write.
@@ -52,21 +67,7 @@ http:
       middlewares: [picored-step]
       service: picored-<<label>>-<<number>>
     # end
-    # for read_only
-    picored-read-only-<<label>>:
-      rule: '<<host>> && <<write>>'
-      priority: 2000000007
-      entryPoints: <<entry_points>>
-      tls: {}
-      middlewares: [picored-read-only, picored-503]
-      service: noop@internal
-    picored-read-only-plain-<<label>>:
-      rule: '<<host>> && <<write>>'
-      priority: 2000000007
-      entryPoints: <<entry_points>>
-      middlewares: [picored-read-only, picored-503]
-      service: noop@internal
-    # end
+    # insert traefik-read-only.yml
 
     # Test N is answered by peer N. A server may also have the home page passed to it, to compare it.
     # for ways
@@ -140,11 +141,11 @@ http:
     picored-412: {ipAllowList: {sourceRange: [0.0.0.0/32], rejectStatusCode: 412}}
     picored-503: {ipAllowList: {sourceRange: [0.0.0.0/32], rejectStatusCode: 503}}
     picored-revision: {headers: {customResponseHeaders: {Picored-Revision: "<<revision>>"}}}
-    picored-answer: {headers: {customResponseHeaders: {Picored-Answer: "<<answer>>"}}}
+    picored-answer: {headers: {customResponseHeaders: {Picored-Answer: "<<answer>>", Picored-Files: "<<files_id>>"}}}
     picored-read-only: {headers: {customResponseHeaders: {Picored-Read-Only: "1", Retry-After: "<<retry_after>>"}}}
     # A router that names this one does not work without this file. So a standby that lacks the file takes no write.
     picored-guard: {headers: {customResponseHeaders: {Picored-Guard: "1"}}}
-    picored-step: {headers: {customRequestHeaders: {Picored-Step: traefik}}}
+    picored-step: {headers: {customRequestHeaders: {Picored-Step: traefik, Picored-Secret: "<<secret>>"}}}
     # `{url}` is the whole path, with %2F for each slash.
     picored-token: {replacePathRegex: {regex: "^.*(?:/|%2F)", replacement: /.well-known/acme-challenge/}}
     # for asks
@@ -159,13 +160,13 @@ http:
     # Traefik refuses an empty section.
     picored-none: {loadBalancer: {servers: [{url: "http://192.0.2.255"}]}}
     # for only_hop
-    picored-relay-<<number>>: {loadBalancer: {serversTransport: picored-relay, servers: [{url: "http://<<host>>"}]}}
+    picored-relay-<<number>>: {loadBalancer: {serversTransport: picored-relay, servers: [{url: "<<url>>"}]}}
     # end
     # for watched_hops
     picored-relay-<<number>>:
       loadBalancer:
         serversTransport: picored-relay
-        servers: [{url: "http://<<host>>"}]
+        servers: [{url: "<<url>>"}]
         healthCheck: {path: /.picored-web/revision, hostname: "<<first_name>>", followRedirects: false, interval: 10s, timeout: 5s}
     # end
     # for hops_with_fallback
@@ -176,7 +177,10 @@ http:
     # end
 
   serversTransports:
-    picored-relay: {forwardingTimeouts: {dialTimeout: <<timeout>>s, responseHeaderTimeout: 10s}}
+    picored-relay:
+      serverName: "<<first_name>>"
+      rootCAs: <<authorities>>
+      forwardingTimeouts: {dialTimeout: <<timeout>>s, responseHeaderTimeout: 10s}
     # HTTP/2's pings find a dead peer on a kept connection.
     # for ways
     picored-<<label>>-<<number>>:

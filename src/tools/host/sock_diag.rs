@@ -44,7 +44,7 @@ pub struct SockDiag(OwnedFd);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SocketId {
     family: u8,
-    /// An `inet_diag_sockid`. It has the local port at offset 0, and the client's address at offset 20.
+    /// An `inet_diag_sockid`. It has the local port at offset 0, the remote port at 2, and the remote address at 20.
     sockid: [u8; SOCKID_SIZE],
 }
 
@@ -68,6 +68,11 @@ impl SockDiag {
 
     /// The open connections at these local ports.
     pub fn list(&self, ports: &BTreeSet<u16>) -> io::Result<Vec<(SocketId, Traffic)>> {
+        self.list_where(|id| ports.contains(&id.local_port()))
+    }
+
+    /// The open connections that `is_wanted` selects.
+    pub fn list_where(&self, is_wanted: impl Fn(&SocketId) -> bool) -> io::Result<Vec<(SocketId, Traffic)>> {
         let mut found = Vec::new();
         for family in [AddressFamily::INET, AddressFamily::INET6] {
             let any = SocketId { family: family.as_raw() as u8, sockid: [0; SOCKID_SIZE] };
@@ -76,7 +81,7 @@ impl SockDiag {
             self.receive(|message| {
                 // An `inet_diag_msg` begins with the family, and has the ID at offset 4. Its attributes follow it.
                 let id = SocketId { family: *message.first()?, sockid: field(message, 4)? };
-                if ports.contains(&id.local_port()) {
+                if is_wanted(&id) {
                     found.push((
                         id,
                         Traffic::parse(attribute(message.get(MESSAGE_SIZE..)?, INET_DIAG_INFO)?)?,
@@ -133,7 +138,12 @@ impl SocketId {
         u16::from_be_bytes([self.sockid[0], self.sockid[1]])
     }
 
-    pub fn client(&self) -> IpAddr {
+    pub fn remote_port(&self) -> u16 {
+        u16::from_be_bytes([self.sockid[2], self.sockid[3]])
+    }
+
+    /// The address of the other end.
+    pub fn remote(&self) -> IpAddr {
         let octets: [u8; 16] = field(&self.sockid, 20).expect("idiag_dst is within the ID");
         if u16::from(self.family) == AddressFamily::INET.as_raw() {
             IpAddr::from([octets[0], octets[1], octets[2], octets[3]])
@@ -220,7 +230,7 @@ mod tests {
             server.read_exact(&mut [0; 6]).unwrap();
 
             let [(id, traffic)] = kernel.list(&[port].into()).unwrap()[..] else { panic!("one at {bound}") };
-            assert_eq!(id.client().to_string(), client);
+            assert_eq!(id.remote().to_string(), client);
             assert_eq!((traffic.bytes_received, traffic.bytes_sent), (6, 2));
             assert!(traffic.since_received <= traffic.since_sent && traffic.since_sent.as_secs() < 60);
 
