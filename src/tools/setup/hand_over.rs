@@ -43,7 +43,7 @@ objects! {
 /// Tests the sites of the plan that is in effect. Without one, the report has no sites.
 pub fn test(HandOverTest { node, advice, must_reload, awaits_peer }: HandOverTest) -> HandOverReport {
     // The daemon may not have followed a new configuration yet. If this fails, the test shows the effect.
-    let _ = web::write_for_set_up();
+    let _ = web::refresh_for_set_up();
     let Ok(Some(mut plan)) = HandOverPlan::read(CONFIG.as_ref()) else {
         return HandOverReport { node, sites: Vec::new(), advice };
     };

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | Find out what this server has | [`WebSurvey`], [`Renewals`], [`WebServers`] |
 //! | Bring picored's files up to date | [`WebUpdate`], which gives an [`AppliedUpdate`] |
-//! | Bring the marks about the other servers up to date | [`follow_members`], [`write_for_set_up`] |
+//! | Bring the marks about the other servers up to date | [`follow_members`], [`refresh_for_set_up`] |
 //! | Add picored's line to the operator's files, or remove it | [`SiteEdit`], [`LineRemoval`] |
 //! | Ask about the files and marks that are in effect | [`HandOverPlan`], [`SharedSite`], [`is_primary_for_anyone`] |
 //! | Test the result after a set-up, or for `doctor` | [`HandOverReport`], [`WebCheckup`] |
@@ -32,7 +32,7 @@ pub use facts::learned::Renewals;
 pub use facts::plan::{HandOverPlan, SharedSite};
 pub use facts::survey::WebSurvey;
 pub use marks::is_primary_for_anyone;
-pub use peers::{follow_members, write_for_set_up};
+pub use peers::{follow_members, refresh_for_set_up};
 pub use render::relay::RELAY_SERVERS_MAX;
 pub use report::{HandOverReport, OperatorAdvice};
 pub use servers::{LineRemoval, SiteEdit, WebServers};

@@ -257,10 +257,11 @@ impl World {
     }
 
     fn end_upkeep(&mut self, index: usize, job: UpkeepJob, input: &str) {
+        let is_fixed = self.settings.listed.is_none() && self.nodes.iter().all(|node| node.line.is_none());
         let result = match job {
             UpkeepJob::Locate => self.locate(index, input),
             UpkeepJob::Peers | UpkeepJob::Release => {
-                Ok(self.nodes[index].update_peers(self.now).as_str().into())
+                Ok(self.nodes[index].update_peers(self.now, is_fixed).as_str().into())
             }
             UpkeepJob::WebFiles => {
                 self.nodes[index].update_web_files(self.now).map(|result| result.as_str().into())

@@ -29,8 +29,8 @@ pub struct WebFiles {
 }
 
 impl Node {
-    /// Does what `tools/web/peers/` does.
-    pub fn update_peers(&mut self, now: Instant) -> UpkeepResult {
+    /// Does what `tools/web/peers/` does. `is_fixed` says that the configuration has all addresses.
+    pub fn update_peers(&mut self, now: Instant, is_fixed: bool) -> UpkeepResult {
         let members = self.agent.iter().flat_map(|agent| agent.membership().members());
         let others = members.filter(|member| *member.name != *self.name && member.state == State::Alive);
         let admitted = others.filter(|member| !member.tags().has(Name::Newcomer));
@@ -38,7 +38,6 @@ impl Node {
 
         // A fixed address stays a peer whatever becomes of its server.
         let has_new_peer = addrs.iter().any(|addr| !self.web_files.addrs.contains(addr));
-        let is_fixed = self.settings.as_ref().is_some_and(|settings| settings.listed.is_none()) && !members_have_host_names(self);
         self.web_files.peer_runs.push(now);
         self.web_files.addrs = addrs;
         if has_new_peer && !is_fixed { UpkeepResult::Updated } else { UpkeepResult::Current }
@@ -49,11 +48,6 @@ impl Node {
         self.web_files.file_runs.push(now);
         if self.web_files.awaits_reload { Err("reload nginx".into()) } else { Ok(UpkeepResult::Current) }
     }
-}
-
-fn members_have_host_names(node: &Node) -> bool {
-    let mut members = node.agent.iter().flat_map(|agent| agent.membership().members());
-    members.any(|member| member.tags().has(Name::Host))
 }
 
 fn pool(seed: u64, nodes: usize) -> World {

@@ -254,8 +254,7 @@ class Relay:
         for fault in faults:
             say(f"  {fault}")
         if self.failures:
-            say("  Repair that web server, and deploy again. Until then, keep the address of a retired server:")
-            say("  the old relay lets whoever has it get a certificate for the site.")
+            say("  Repair that web server, and deploy again.")
         else:
             say("  Once that is fixed, get any missing certificate, and deploy again. See certificates.md.")
 

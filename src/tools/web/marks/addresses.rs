@@ -4,13 +4,14 @@
 //! | --- | --- |
 //! | `peers/NAME` | A link to the list of the peers for this host name |
 //! | `relay` | A link to the list of the servers that the relay asks |
-//! | `senders/ADDRESS` | A link to `secrets/`, which has a file for each secret that is accepted, and the file `known` |
+//! | `senders/ADDRESS` | A link to `secrets/`, which has a file for each secret that is accepted, and the file `known`. This server's addresses lead to `own/`, which has only that. |
 //!
 //! A *list* is a folder in `lists/`, with a name such as `=SECRET,192.0.2.1,[2001:db8::1],`. Each web server has its own way to
 //! read it. nginx resolves the link with `$realpath_root`. Caddy finds a file of the same name in it, with a wildcard.
 //! Apache reads its file `text`.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
@@ -27,6 +28,8 @@ pub const SPELLING_PATTERN: &str = r"0x[0-9a-f]{8}|\[([0-9a-f]{4}:){6}[0-9.]+\]"
 pub const SPELLINGS: [&str; 2] = ["0x$1", "[$1.$2]"];
 /// The longest name of a file, in bytes. It has room for six of the longest IPv6 addresses.
 const NAME_MAX: usize = 255;
+/// The file that shows that an address belongs to one of our servers.
+const KNOWN: &str = "known";
 const LOOPBACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 
 /// Makes the marks for this book, and stores it. The `plan` has adopted the book's peers.
@@ -57,37 +60,43 @@ pub fn write_book(plan: &HandOverPlan, book: &PeerBook) -> io::Result<()> {
     Replacement::of(&plan.marks.join(book::FILE), Access::Private).write(json::text(book).as_bytes())
 }
 
-/// Deletes all marks on the disk but the grants and the relay's list. The book keeps only that list too.
+/// Deletes all marks on the disk but the grants and the relay's list. The book keeps only that list, and which addresses are
+/// not new to a later install.
 pub fn keep_only_relay(plan: &HandOverPlan) -> io::Result<()> {
-    let relayed = PeerBook::read(&plan.marks).unwrap_or_default().relayed;
+    let PeerBook { relayed, listed, .. } = PeerBook::read(&plan.marks).unwrap_or_default();
     let list = fs::read_link(plan.marks.join("relay")).unwrap_or_default();
     let list = list.file_name().unwrap_or_default().to_string_lossy().into_owned();
 
     keep_only(&plan.marks, &["relay", "lists", GRANTS].map(String::from))?;
     keep_only(&plan.marks.join("lists"), &[list])?;
     // Only Traefik's file is made from the book, and a full disk must not stop an uninstall.
-    let book = PeerBook { relayed, ..PeerBook::default() };
+    let book = PeerBook { relayed, listed, ..PeerBook::default() };
     let _ = fs::write(plan.marks.join(book::FILE), json::text(&book));
     Ok(())
 }
 
 fn write_senders(marks: &Path, book: &PeerBook) -> io::Result<()> {
-    let secrets = [&book.secrets[..], &["known".into()]].concat();
-    let folder = marks.join("secrets");
-    fs::create_dir_all(&folder)?;
-    for secret in &secrets {
-        set_file(&folder.join(secret))?;
-    }
-    keep_only(&folder, &secrets)?;
+    write_folder(&marks.join("secrets"), &[&book.secrets[..], &[KNOWN.into()]].concat())?;
+    write_folder(&marks.join("own"), &[KNOWN.into()])?;
 
-    let addrs = book.senders.iter().chain(&book.own).chain(&LOOPBACK);
-    let senders = Vec::from_iter(addrs.map(IpAddr::to_string));
+    // This server shows the secret to itself when it stands in for a dead peer, and must then say no.
+    let mut senders = BTreeMap::from_iter(book.senders.iter().map(|addr| (addr.to_string(), "../secrets")));
+    senders.extend(book.own.iter().chain(&LOOPBACK).map(|addr| (addr.to_string(), "../own")));
     let folder = marks.join("senders");
     fs::create_dir_all(&folder)?;
-    for sender in &senders {
-        set_link(&folder.join(sender), "../secrets".as_ref())?;
+    for (sender, target) in &senders {
+        set_link(&folder.join(sender), target.as_ref())?;
     }
-    keep_only(&folder, &senders)
+    keep_only(&folder, &Vec::from_iter(senders.into_keys()))
+}
+
+/// Makes the folder have exactly these files.
+fn write_folder(folder: &Path, names: &[String]) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    for name in names {
+        set_file(&folder.join(name))?;
+    }
+    keep_only(folder, names)
 }
 
 /// Makes the list of these addresses, as far as they fit into its name, and returns that name.

@@ -87,6 +87,12 @@ pub fn write_for_set_up() -> Result<(), String> {
     written.map(drop).map_err(|error| cannot_write(&plan, &error))
 }
 
+/// Like [`write_for_set_up`], for files that the web server has loaded already.
+pub fn refresh_for_set_up() -> Result<(), String> {
+    write_for_set_up()?;
+    plan_with_marks(FOLDER)?.iter().try_for_each(|plan| follow_marks(plan, FOLDER))
+}
+
 /// Lets a site go on taking writes while its web server loads files that ask for a grant, if no daemon has had a reason to
 /// give one. `former` is the plan of the files that it has now.
 pub fn grant_first_writes(former: Option<&HandOverPlan>) -> Result<(), String> {

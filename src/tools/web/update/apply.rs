@@ -73,7 +73,11 @@ fn replace_and_reload(update: &WebUpdate, notes: &mut Vec<String>) -> Result<(),
         replace(path).map_err(|error| format!("cannot write {path}: {}", reason(&error)))?;
     }
     // The new files must find their marks from the first request on.
-    peers::write_for_set_up()?;
+    if former.is_some() && update.reloads.is_empty() {
+        peers::refresh_for_set_up()?;
+    } else {
+        peers::write_for_set_up()?;
+    }
     peers::grant_first_writes(former.as_ref())?;
     if update.is_test_only {
         return command::test(&update.reloads);
