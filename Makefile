@@ -129,7 +129,7 @@ test-long: ## upgrade sites behind Caddy, change an address ten times, follow a 
 	@scripts/dev/setup test
 	@scripts/dev/static
 	@scripts/dev/test --test servers --test sim -- \
-		--ignored caddy_loses_no_request nginx_follows_a_member_of_a_pool caddy_follows_a_member_of_a_pool a_pair_lives_through_ten_changes a_month_by_name_and_by_steadiness each_pair_of_features_is_judged
+		--ignored caddy_loses_no_request nginx_follows_a_member_of_a_pool caddy_follows_a_member_of_a_pool a_pair_lives_through_ten_changes_with_nginx a_pair_lives_through_ten_changes_with_caddy a_month_by_name_and_by_steadiness each_pair_of_features_is_judged
 
 ##@ Search for faults
 

@@ -1,4 +1,4 @@
-"""Opens a WebSocket to fra1, and keeps it until a line arrives at /tmp/say. Sends that, and prints all that fra1 says."""
+"""Opens a WebSocket to fra1, sends the next line that arrives at /tmp/say, and prints all that fra1 says."""
 
 import pathlib
 import socket

@@ -38,7 +38,15 @@ def write_relay() -> None:
     other = {"renewals": [{"client": "certbot", "name": "bad {", "source": source} for source in sources]}
     plan = {"node": "web", "marks": "/var/lib/picored-web", "peers": [], "sites": []}
     trust = {"bundle": "/etc/ssl/certs/ca-certificates.crt"}
-    sites = {"plan": plan, "trust": trust, "answer": "", "local": "127.0.0.1", "servers": [], "sources": [], "lines": []}
+    sites = {
+        "plan": plan,
+        "trust": trust,
+        "answer": "",
+        "local": "127.0.0.1",
+        "servers": [],
+        "sources": [],
+        "lines": [],
+    }
     request = json.dumps({"renewals": own, "sites": sites, "all_renewals": [own, other]}).encode()
     for path, content in json.loads(subprocess.check_output(["/srv/program", "__web-files"], input=request)).items():
         pathlib.Path(path).parent.mkdir(parents=True, exist_ok=True)

@@ -67,7 +67,9 @@ impl Process {
     /// Whether the process's /proc is mounted with `hidepid`, as it is under systemd's `ProtectProc`.
     pub fn has_restricted_proc(&self) -> bool {
         let mounts = fs::read_to_string(self.path("mounts")).unwrap_or_default();
-        mounts.lines().any(|mount| mount.contains(" /proc proc ") && mount.contains("hidepid="))
+        // proc_pid_mounts(5): the device, the mount point, the type, and the options.
+        let mut rows = mounts.lines().map(|mount| Vec::from_iter(mount.split(' ')));
+        rows.any(|row| matches!(row[..], [_, "/proc", _, options, ..] if options.contains("hidepid=")))
     }
 
     /// The command line, beginning with the program's name.
