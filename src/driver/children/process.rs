@@ -16,8 +16,9 @@ use rustix::process::{Pid, WaitId, WaitIdOptions, kill_process, kill_process_gro
 
 use super::command::ChildCommand;
 use super::output::KeptOutput;
-use super::purpose::Purpose;
+use super::purpose::{DiskJob, Purpose};
 use super::results::exit;
+use crate::agent::UpkeepJob;
 use crate::check::attempt::Exit;
 use crate::delivery::Signal;
 use crate::driver::os::clock::wait_until;
@@ -176,10 +177,12 @@ impl Child {
     }
 }
 
-/// Kills the child, because nothing would enforce its timeout any more.
+/// Kills the child, because nothing would enforce its timeout any more. The one that ends the leases is meant to outlive
+/// the daemon.
 impl Drop for Child {
     fn drop(&mut self) {
-        if is_running(&mut self.process) {
+        let is_last = matches!(self.purpose, Purpose::Disk(DiskJob::Upkeep(UpkeepJob::Release)));
+        if is_running(&mut self.process) && !is_last {
             self.signal(Signal::Kill);
         }
     }

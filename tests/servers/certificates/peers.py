@@ -33,10 +33,11 @@ class Peers(http.server.ThreadingHTTPServer):
 
 def write_relay() -> None:
     peers = [REFUSING, HANGING, *STATUS, HOLDER]
-    own = {"peers": peers, "names": ["example.com"], "token": "picored-00", "is_needed": True}
+    own = {"peers": peers, "names": ["example.com", "other.test"], "token": "picored-00", "is_needed": True}
     sources = ["/srv/acme/.well-known/acme-challenge", "/etc", "port-80", "/a; b/.well-known/acme-challenge"]
     other = {"renewals": [{"client": "certbot", "name": "bad {", "source": source} for source in sources]}
     plan = {"node": "web", "marks": "/var/lib/picored-web", "peers": [], "sites": []}
+    webroots = {"example.com": "/srv/own", "other.test": "/srv/other"}
     trust = {"bundle": "/etc/ssl/certs/ca-certificates.crt"}
     sites = {
         "plan": plan,
@@ -46,6 +47,7 @@ def write_relay() -> None:
         "servers": [],
         "sources": [],
         "lines": [],
+        "challenges": {"folders": [], "has_rules": False, "webroots": webroots},
     }
     request = json.dumps({"renewals": own, "sites": sites, "all_renewals": [own, other]}).encode()
     for path, content in json.loads(subprocess.check_output(["/srv/program", "__web-files"], input=request)).items():

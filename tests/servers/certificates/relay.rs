@@ -55,6 +55,12 @@ fn asks_each_peer_once(web: Web) {
     get("index.php");
     assert_eq!(take_requests(), "");
 
+    if web != Web::Caddy {
+        // The root of another site may belong to another customer.
+        server.run("for site in own other; do mkdir -p /srv/$site/.well-known/acme-challenge; cd /srv/$site/.w*/*; printf $site >$site; done");
+        assert_eq!(get("own -H 'Picored-Relay: 1'"), "own 200");
+        assert!(get("other -H 'Picored-Relay: 1'").ends_with(" 404"));
+    }
     if web == Web::Caddy {
         peers
             .run("curl -si -H 'Host: example.com' 10.0.0.9/page | grep 'Location: https://example.com/page'");

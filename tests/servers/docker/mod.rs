@@ -39,9 +39,9 @@ fn traefik_renews_hands_over_and_stands_by() {
 
     let par1 = stage.at("par1");
     a_standby_without_its_file_takes_no_write(&stage);
-    par1.run("picored uninstall --yes");
-    wait_for("the former standby to take writes", || {
-        stage.ask("par1", "/", "-d a=1").starts_with("par1").then_some(())
+    assert!(par1.run("picored uninstall --yes").contains("it was not the site's primary"));
+    wait_for("the former standby to refuse writes", || {
+        stage.ask("par1", "/", "-d a=1").ends_with(" 503").then_some(())
     });
 }
 
@@ -107,13 +107,24 @@ fn follows_a_member(proxy: Proxy) {
     stage.install(par1);
 
     let has_lease = || fra1.try_run(&format!("test -f /var/lib/picored-web/leases/{PAR1}"));
+    let is_believed = || {
+        let step = if proxy == Proxy::Caddy { "caddy" } else { "nginx" };
+        let claim = ["Picored-Visitor", "X-Real-IP", "X-Forwarded-For"]
+            .map(|name| format!("-H '{name}: 192.0.2.9'"))
+            .join(" ");
+        let curl = format!(
+            "curl -skm 20 -H 'Picored-Step: {step}' {claim} --connect-to ::{FRA1}: https://www.example.com/"
+        );
+        par1.run(&curl).contains("serves 192.0.2.9")
+    };
+    par1.try_run("umount /usr/bin/curl");
     for server in [par1, fra1] {
-        within(120, "the lease", has_lease);
+        within(120, "the lease", || has_lease() && is_believed());
         wait_until_relayed(fra1, par1);
         stage.wait_for_hand_over("on");
 
         server.run("kill $(cat /run/crond.pid); picored stop");
-        within(120, "the end of the lease", || !has_lease());
+        within(120, "the end of the lease", || !has_lease() && !is_believed());
         wait_until_relayed(fra1, par1);
         server.run("cron; picored run --cron");
     }
@@ -279,6 +290,7 @@ pub fn make_standby(stage: &Stage) {
 
 fn a_standby_stores_nothing(stage: &Stage) {
     make_standby(stage);
+    systemd_takes_the_primarys_grant_at_a_boot(stage);
 
     let stored = stage.writes("par1");
     wait_for("the primary to get a write", || {
@@ -302,6 +314,20 @@ fn a_standby_stores_nothing(stage: &Stage) {
         stage.ask("par1", "/", "-i -d a=1").to_lowercase().contains("retry-after").then_some(())
     });
     assert_eq!(stage.writes("par1"), stored);
+}
+
+/// The container cannot see /run, so its grant is on the disk.
+fn systemd_takes_the_primarys_grant_at_a_boot(stage: &Stage) {
+    let fra1 = stage.at("fra1");
+    let is_stored = || stage.ask("fra1", "/", "-d a=1").starts_with("fra1");
+    within(60, "a write", is_stored);
+
+    let daemon = fra1.daemon();
+    fra1.run(&format!("kill -STOP {daemon}; systemd-tmpfiles --boot --create --remove picored.conf"));
+    within(10, "the refusal", || stage.ask("fra1", "/", "-d a=1").ends_with(" 503"));
+    fra1.run(&format!("kill -CONT {daemon}; picored reload"));
+    within(60, "the next grant", is_stored);
+    stage.wait_for_dns(&[FRA1]);
 }
 
 fn the_sites_own_timeout_and_error_page_stay(stage: &Stage) {

@@ -76,6 +76,8 @@ fn play(web: Web) {
 
     // The line stays, and so does each server's role, also after a boot.
     par1.run(START_APPS);
+    // fra1 stands for a former primary whose files still name it.
+    fra1.run(r#"sed -i 's/"only_writer": "par1"/"only_writer": "fra1"/' /etc/picored-web/plan.json"#);
     for server in [fra1, par1] {
         server.run("picored uninstall --purge --yes; rm -rf /run/picored*");
     }

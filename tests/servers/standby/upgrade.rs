@@ -32,7 +32,7 @@ fn upgrade(app: App, version: &str) {
     stage.copy("par1");
     entries.extend(stage.write(FRA1, 1));
     par1.run("picored copy web --force");
-    let old_saves = format!("cd {SAVES}; find ????-??-??T??-??-?? -type f -exec md5sum {{}} +");
+    let old_saves = format!("cd {SAVES}; find ????-??-??T??-??-??* -type f -exec md5sum {{}} +");
     let saved_before = par1.run(&old_saves);
 
     let mut write_and_copy = |primary: &str, standby: &str| {

@@ -95,7 +95,10 @@ impl Remains {
         if !notes.is_empty() {
             let standbys = self.plan.iter().flat_map(HandOverPlan::standby_sites);
             notes.extend(standbys.map(|site| {
-                format!("Until then, this server refuses writes for {}, because it was a standby.", site.app)
+                format!(
+                    "Until then, this server refuses writes for {}, because it was not the site's primary.",
+                    site.app
+                )
             }));
         }
         if our_files.is_empty() {

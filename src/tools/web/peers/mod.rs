@@ -99,7 +99,8 @@ pub fn grant_first_writes(former: Option<&HandOverPlan>) -> Result<(), String> {
     let Some(plan) = HandOverPlan::as_written(FOLDER)? else { return Ok(()) };
     let known = former.filter(|former| former.files_id.is_some()).map_or(&[][..], |former| &former.sites);
 
-    let mut apps = writable_apps(&plan);
+    let writable = plan.sites.iter().filter(|site| plan.seems_to_take_writes(site));
+    let mut apps = Vec::from_iter(writable.map(|site| &*site.app));
     apps.retain(|app| known.iter().all(|site| site.app != *app) && !marks::is_granted(&plan, app));
     if apps.is_empty() {
         return Ok(());
@@ -117,7 +118,12 @@ pub fn uninstall() -> Result<(), String> {
         plan.as_ref().filter(|plan| plan.files_id.is_some() && plan.marks.exists() && may_be_used(plan));
 
     if let Some(plan) = kept {
-        let apps = writable_apps(plan);
+        // The configuration does not count, because it may still name a primary that has been replaced.
+        let primary_sites = plan
+            .sites
+            .iter()
+            .filter(|site| marks::is_granted(plan, &site.app) || plan.is_marked_primary(site));
+        let apps = Vec::from_iter(primary_sites.map(|site| &*site.app));
         let left = marks::as_owner(&plan.marks, || {
             marks::keep_only_relay(plan)?;
             marks::grant_for_good(plan, &apps)
@@ -136,10 +142,6 @@ fn may_be_used(plan: &HandOverPlan) -> bool {
     web_servers.includes(FOLDER)
         || web_servers.includes(relay::FOLDER)
         || (plan.had_line() && !web_servers.is_fully_read())
-}
-
-fn writable_apps(plan: &HandOverPlan) -> Vec<&str> {
-    plan.sites.iter().filter(|site| plan.seems_to_take_writes(site)).map(|site| &*site.app).collect()
 }
 
 /// The plan, unless the web server's files are from version 0.10, which have their addresses in them.

@@ -66,6 +66,24 @@ fn the_settings_of_nginx_are_found_past_comments_quotes_and_includes() {
 }
 
 #[test]
+fn each_name_gets_the_root_of_its_own_block() {
+    let of_nginx = nginx(
+        "http { server { LINE server_name a.test; return 301 /; } server { LINE server_name A.test b.test; root /a/; }
+                server { LINE server_name c.test; root /x; location / { root /c; } } server { server_name d.test; root /d; } }",
+    );
+    let of_apache = "DocumentRoot /x\n<VirtualHost *:80>\nServerName c.test\n</VirtualHost>
+        <VirtualHost *:443>\nDocumentRoot \"/a/\"\nServerName A.test\nServerAlias b.test\n</VirtualHost>
+        <VirtualHost *:443>\nServerName c.test\nDocumentRoot /c\n</VirtualHost>";
+
+    for found in [of_nginx, read(&apache::Apache, of_apache, "")] {
+        assert_eq!(
+            json!(found.challenges().webroots),
+            json!({"a.test": "/a", "b.test": "/a", "c.test": "/c"})
+        );
+    }
+}
+
+#[test]
 fn merged_headers_are_not_added_again_on_the_way() {
     let found = nginx("http { add_header_inherit merge; server { LINE } }");
     assert_eq!(nginx_settings(&found)["resets"], json!(["add_header_inherit on"]));
