@@ -93,7 +93,7 @@ names! {
         Locate = "locate",
         /// Updates the web server's marks about the other servers, and prints an `UpkeepResult`.
         Peers = "peers",
-        /// Ends the leases among those marks. It outlives the daemon.
+        /// Ends the leases among those marks. The daemon waits for it before it exits.
         Release = "release",
         /// Updates picored's files for the web server, and prints an `UpkeepResult`.
         WebFiles = "web-files",

@@ -64,11 +64,12 @@ impl Driver {
         }
     }
 
-    /// Finishes the pending writes of the state file and the history, and makes the event loop end after this
+    /// Finishes the pending writes of the state file, the history and the leases, and makes the event loop end after this
     /// iteration.
     fn end_loop(&mut self, now: Instant, end: End) {
         self.finish_storing(now);
         self.finish_history(now);
+        self.finish_release();
         self.end = Some(end);
     }
 }

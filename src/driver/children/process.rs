@@ -16,9 +16,8 @@ use rustix::process::{Pid, WaitId, WaitIdOptions, kill_process, kill_process_gro
 
 use super::command::ChildCommand;
 use super::output::KeptOutput;
-use super::purpose::{DiskJob, Purpose};
+use super::purpose::Purpose;
 use super::results::exit;
-use crate::agent::UpkeepJob;
 use crate::check::attempt::Exit;
 use crate::delivery::Signal;
 use crate::driver::os::clock::wait_until;
@@ -100,7 +99,7 @@ impl Child {
     }
 
     /// Feeds and reads the child until it exits or `limit` has passed. Returns whether it has exited.
-    pub(super) fn wait(&mut self, limit: Duration) -> bool {
+    pub(in crate::driver) fn wait(&mut self, limit: Duration) -> bool {
         let mut scratch = [0; 1024];
         wait_until(limit, &mut || {
             self.write_input();
@@ -177,12 +176,10 @@ impl Child {
     }
 }
 
-/// Kills the child, because nothing would enforce its timeout any more. The one that ends the leases is meant to outlive
-/// the daemon.
+/// Kills the child, because nothing would enforce its timeout any more.
 impl Drop for Child {
     fn drop(&mut self) {
-        let is_last = matches!(self.purpose, Purpose::Disk(DiskJob::Upkeep(UpkeepJob::Release)));
-        if is_running(&mut self.process) && !is_last {
+        if is_running(&mut self.process) {
             self.signal(Signal::Kill);
         }
     }

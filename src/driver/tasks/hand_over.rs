@@ -3,14 +3,19 @@
 //! The children for the hand-over test it, or write its marks. The children for a site with a standby copy the data,
 //! inspect it on the primary, or look up which servers are in DNS. Those for the upkeep follow changing addresses.
 
+use core::time::Duration;
 use std::borrow::Cow;
 
 use super::disk_jobs::DiskResult;
 use crate::agent::{HandOverJob, LogEvent, StandbyJob, UpkeepJob};
 use crate::check::attempt::Exit;
-use crate::driver::children::{ChildCommand, DiskJob};
-use crate::driver::{Driver, log};
+use crate::delivery::Signal;
+use crate::driver::children::{ChildCommand, DiskJob, Purpose};
+use crate::driver::{Driver, Slot, log};
 use crate::time::Instant;
+
+/// How long an exit waits for the end of the leases.
+const RELEASE_MAX: Duration = Duration::from_secs(3);
 
 impl Driver {
     pub fn start_hand_over(&mut self, now: Instant, job: HandOverJob, input: String) {
@@ -45,6 +50,25 @@ impl Driver {
         let child = ChildCommand::upkeep(job, &self.reader.path, input);
         if let Err(why) = self.start_disk_job(now, DiskJob::Upkeep(job), child) {
             self.upkeep_ended(now, job, Err(why));
+        }
+    }
+
+    /// Waits for the child that ends the leases, if the daemon has started one for its exit.
+    pub fn finish_release(&mut self) {
+        let release = DiskJob::Upkeep(UpkeepJob::Release);
+        if self.disk_child(&release).is_none() {
+            return;
+        }
+        // This child would hold the lock of the marks while it waits for the daemon's answer.
+        if let Some(child) = self.disk_child(&DiskJob::Upkeep(UpkeepJob::Peers)) {
+            child.signal(Signal::Kill);
+        }
+        for index in 0..self.slots.end() {
+            if let Some(Slot::Child(child)) = self.slots.get_mut(index)
+                && matches!(&child.purpose, Purpose::Disk(job) if *job == release)
+            {
+                child.wait(RELEASE_MAX);
+            }
         }
     }
 

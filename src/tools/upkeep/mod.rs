@@ -1,7 +1,7 @@
 //! `picored __upkeep STEP CONFIG`: the daemon's children that follow a changing cluster.
 //!
 //! - `locate` finds this server's new address.
-//! - `peers` brings the marks about the other servers up to date. `release` is the same step, run as the daemon ends.
+//! - `peers` brings the marks about the other servers up to date. `release` ends their leases, as the daemon exits.
 //! - `web-files` brings picored's files for the web server up to date.
 
 mod locate;
@@ -35,9 +35,8 @@ fn perform(step: &str, config: &Path) -> Result<String, String> {
             let question = AddressQuestion::read(&input).ok_or("the input has no address")?;
             Ok(locate::run(config, question)?.map(|addr| addr.to_string()).unwrap_or_default())
         }
-        UpkeepJob::Peers | UpkeepJob::Release => {
-            web::follow_members(config).map(|result| result.as_str().into())
-        }
+        UpkeepJob::Peers => web::follow_members(config).map(|result| result.as_str().into()),
+        UpkeepJob::Release => web::release_leases(config).map(|()| String::new()),
         UpkeepJob::WebFiles => web_files::run(config).map(|result| result.as_str().into()),
     }
 }

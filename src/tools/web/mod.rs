@@ -32,7 +32,7 @@ pub use facts::learned::Renewals;
 pub use facts::plan::{HandOverPlan, SharedSite};
 pub use facts::survey::WebSurvey;
 pub use marks::is_primary_for_anyone;
-pub use peers::{follow_members, refresh_for_set_up};
+pub use peers::{follow_members, refresh_for_set_up, release_leases};
 pub use render::relay::RELAY_SERVERS_MAX;
 pub use report::{HandOverReport, OperatorAdvice};
 pub use servers::{LineRemoval, SiteEdit, WebServers};

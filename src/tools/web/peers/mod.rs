@@ -67,6 +67,14 @@ pub fn follow_members(path: &Path) -> Result<UpkeepResult, String> {
     followed.map(|()| if has_same_peers { UpkeepResult::Current } else { UpkeepResult::Updated })
 }
 
+/// The daemon's last step. It does not ask the daemon, which no longer answers.
+pub fn release_leases(path: &Path) -> Result<(), String> {
+    let folder = HandOverPlan::folder_of(path);
+    let Some(plan) = plan_with_marks(&folder)? else { return Ok(()) };
+    marks::as_owner(&plan.marks, || end_leases(&plan)).map_err(|error| cannot_write(&plan, &error))?;
+    follow_marks(&plan, &folder)
+}
+
 /// A set-up's step: updates the marks for the installed plan. The configuration may be older than that, or missing.
 pub fn write_for_set_up() -> Result<(), String> {
     let Some(plan) = HandOverPlan::as_written(FOLDER)?.filter(|plan| plan.files_id.is_some()) else {
