@@ -125,11 +125,11 @@ arm: ## test the ARM build with qemu, alone and in a cluster with x86_64
 	@ARCH=aarch64 scripts/dev/static
 	@scripts/dev/arm
 
-test-long: ## upgrade sites behind Caddy, change an address ten times, follow a pool in containers, and simulate each pair of features and a month of thirty unsteady servers
+test-long: ## upgrade sites behind Caddy, change an address ten times, follow a pool in containers, copy a busy site 1,000 times, and simulate each pair of features and a month of thirty unsteady servers
 	@scripts/dev/setup test
 	@scripts/dev/static
 	@scripts/dev/test --test servers --test sim -- \
-		--ignored caddy_loses_no_request nginx_follows_a_member_of_a_pool caddy_follows_a_member_of_a_pool a_pair_lives_through_ten_changes_with_nginx a_pair_lives_through_ten_changes_with_caddy a_month_by_name_and_by_steadiness each_pair_of_features_is_judged
+		--ignored caddy_loses_no_request nginx_follows_a_member_of_a_pool caddy_follows_a_member_of_a_pool a_pair_lives_through_ten_changes_with_nginx a_pair_lives_through_ten_changes_with_caddy a_month_by_name_and_by_steadiness each_pair_of_features_is_judged many_copies_of_a_busy_site_leave_the_standbys_database_small
 
 ##@ Search for faults
 

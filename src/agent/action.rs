@@ -110,5 +110,7 @@ names! {
         /// Runs on the primary. Reports through the control socket whether the site's data is still there, and removes
         /// the saved versions of the data that have expired.
         Inspect = "inspect",
+        /// Runs the `role_command` of each app whose standby is about to serve.
+        Restart = "restart",
     }
 }

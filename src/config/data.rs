@@ -1,18 +1,18 @@
 //! An entry of an app's `copy`.
 //!
 //! It names data that a standby copies from the primary: a folder or a database. With `age:`, the operator does the
-//! copying, and picored only asks a program how old the copy is.
+//! copying, and picored only asks a program how old the copy is. With `except:`, it names what is left out of the others.
 
 use crate::safety::ranking::backup::AGE_PREFIX;
 
 /// The error for an entry that has none of the valid forms.
 pub const FORMS: &str = "must be a folder such as \"/srv/uploads\", or like \"sqlite:/srv/site.db\", \"mariadb:NAME\", \
-    \"postgresql:NAME\", \"mariadb:NAME@CONTAINER\" or \"age:/usr/local/bin/lag\"";
+    \"postgresql:NAME\", \"mariadb:NAME@CONTAINER\", \"except:/srv/uploads/cache\", \"except:TABLE\" or \"age:/usr/local/bin/lag\"";
 /// The longest name of a database. MariaDB and PostgreSQL allow 63 characters. The rest is left for a prefix that
-/// picored 0.9 adds to the name.
+/// a temporary database gets.
 const NAME_MAX: usize = 50;
 
-/// A parsed entry. Each `&str` is an absolute path.
+/// A parsed entry. Each `&str` is an absolute path, unless it is a table's name.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Data<'a> {
     Folder(&'a str),
@@ -22,6 +22,8 @@ pub enum Data<'a> {
     PostgreSql(DatabaseName<'a>),
     /// A program that tells the age of the operator's own copy.
     Age(&'a str),
+    /// A path within a listed folder, or a table whose rows are not copied.
+    Except(&'a str),
 }
 
 /// `NAME`, or `NAME@CONTAINER`.
@@ -44,6 +46,9 @@ impl<'a> Data<'a> {
             ("sqlite:", rest) => path(rest).map(Self::Sqlite),
             ("mariadb:" | "mysql:", rest) => DatabaseName::parse(rest).map(Self::MariaDb),
             ("postgresql:", rest) => DatabaseName::parse(rest).map(Self::PostgreSql),
+            ("except:", rest) => {
+                (!rest.is_empty() && !rest.contains(char::is_control)).then_some(Self::Except(rest))
+            }
             (AGE_PREFIX, rest) => path(rest).map(Self::Age),
             _ => path(text).map(Self::Folder),
         }

@@ -57,7 +57,7 @@ packed! {
     enum safety::AllDown { Best, Keep, All, Empty, Fallback(addrs) }
     enum safety::Verify { Tcp { port }, Http { port, host, path, status, body, extras, tls } }
     struct Outside { interval, removes, is_auto }
-    struct Backup { publish_max, prefer, standby, copy, copy_retention }
+    struct Backup { publish_max, prefer, standby, copy, copy_retention, role_command }
 
     struct delivery::Config {
         name, run, mode, apps, place, events, member_events, timeout, debounce, removal_debounce, min_interval,

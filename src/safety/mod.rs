@@ -88,6 +88,15 @@ impl AppPolicy {
         self.backup.as_ref().map_or(Duration::ZERO, |backup| backup.copy_retention)
     }
 
+    pub fn role_command(&self) -> Option<&str> {
+        self.backup.as_ref()?.role_command.as_deref()
+    }
+
+    /// Whether a standby needs a child process: to copy the data, to ask for its age, or to run the `role_command` of a promotion.
+    pub fn has_standby_work(&self) -> bool {
+        !self.copied().is_empty() || self.role_command().is_some()
+    }
+
     /// Who copies the data to the standbys. Without a `copy` setting, picored knows nothing about it. An `age:` entry
     /// names a program that watches the operator's own copy. With any other entry, picored makes the copies.
     pub fn copying(&self) -> Copying {

@@ -58,6 +58,19 @@ const FORMATS: &[&str] = &[
     "` FOREIGN KEY (",
     " FOREIGN KEY (",
     " CHECK (",
+    " DEFAULT ",
+    " GENERATED ALWAYS AS (",
+    ") STORED",
+    "\\n  FULLTEXT KEY ",
+    // MariaDB's `SHOW CREATE EVENT` and `SHOW CREATE USER`.
+    " PRESERVE ",
+    "CREATE USER ",
+    " IDENTIFIED ",
+    " DEFAULT ROLE ",
+    " REQUIRE ",
+    // The output of `ssh -G`, and an error of sqlite3, which prints its code only in some versions.
+    "kexalgorithms ",
+    "not a database",
     // serde_json, whose errors have no codes.
     "key must",
     "key must be a string",

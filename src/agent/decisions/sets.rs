@@ -57,6 +57,7 @@ impl Inputs<'_> {
             has_backups: own.policy.backup.is_some(),
             spares: None,
             has_read_only_standby: own.policy.has_read_only_standby(),
+            writes_until: own.data_copy.writes_until,
             has_copy_ages: !own.policy.copied().is_empty(),
 
             // The results of probing the apps of failed members. `update_probes` fills these in later in the pass.

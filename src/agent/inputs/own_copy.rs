@@ -1,4 +1,5 @@
-//! Tracks whether this standby succeeds in copying one app's data from the primary, and raises an alarm if not.
+//! Tracks whether this standby succeeds in copying one app's data from the primary, and raises an alarm if not. It also tracks
+//! whether the standby has had visitors, whose writes the next copy must save.
 
 use core::time::Duration;
 
@@ -14,6 +15,44 @@ const FAILURES_MAX: u8 = 3;
 const SILENCE_MAX: Duration = Duration::from_secs(30 * 60);
 /// The most seconds of writes that a promotion without a final copy may lose, unless the operator forces it.
 const LOSS_MAX_SECS: u64 = 5 * 60;
+/// For how long clients may still use a standby's address after the primary has returned.
+const LINGER: Duration = Duration::from_secs(5 * 60);
+
+/// Whether this standby may have writes of its own, because it has served instead of the primary.
+#[derive(Default)]
+pub struct Service {
+    /// Until when visitors may come. `None` once a copy has begun after that.
+    until: Option<Instant>,
+    /// Set if the standby has served at the last pass.
+    is_serving: bool,
+}
+
+impl Service {
+    /// `is_serving` says whether the standby gets visitors now.
+    pub fn update(&mut self, now: Instant, is_serving: bool) {
+        if is_serving || self.is_serving {
+            self.until = Some(now + LINGER);
+        }
+        self.is_serving = is_serving;
+    }
+
+    /// The command of a turn may change the data too, and those are no writes of visitors. The turn makes a copy before that.
+    pub fn handle_own_turn(&mut self, now: Instant) {
+        self.until = self.until.map(|until| until.min(now));
+        self.is_serving = false;
+    }
+
+    /// Notes a complete copy that has taken this long.
+    pub fn handle_copy(&mut self, now: Instant, age: Duration) {
+        if !self.is_serving && self.until.is_some_and(|until| until + age <= now) {
+            self.until = None;
+        }
+    }
+
+    pub fn has_served(&self) -> bool {
+        self.until.is_some()
+    }
+}
 
 /// The state of this standby's copy of one app's data. Failures count only while the primary takes writes, because a
 /// missing primary has its own alarm.
@@ -28,7 +67,9 @@ pub struct OwnDataCopy {
     /// Since when the next complete copy has been awaited. `None` while the primary takes no writes.
     awaited_since: Option<Instant>,
     /// When the primary was last seen to take writes, in Unix seconds. It is 0 until the first update.
-    writes_until: u64,
+    pub writes_until: u64,
+    /// Set if the primary took writes at the last update.
+    had_writes: bool,
     /// The alarm that the copy fails.
     fault: LastingFault,
     /// The path at which this server has saved *lost writes*: data that it had, but that the primary lacks. `None`
@@ -39,15 +80,19 @@ pub struct OwnDataCopy {
 }
 
 impl OwnDataCopy {
-    /// Notes whether the primary takes writes now (`has_writes`), and raises the alarm after [`SILENCE_MAX`] without a
-    /// complete copy.
-    pub fn update(&mut self, now: Instant, unix_secs: u64, has_writes: bool) {
+    /// Notes whether the primary takes writes now.
+    pub fn note_writes(&mut self, unix_secs: u64, has_writes: bool) {
         // If the primary took writes at the last update, it may have done so until now. A new process assumes the same.
-        let had_writes = self.awaited_since.is_some();
         let is_first_update = self.writes_until == 0;
-        if has_writes || had_writes || is_first_update {
+        if has_writes || self.had_writes || is_first_update {
             self.writes_until = unix_secs;
         }
+        self.had_writes = has_writes;
+    }
+
+    /// Raises the alarm after [`SILENCE_MAX`] without a complete copy. `has_writes` is set while this server is a standby whose
+    /// primary takes writes.
+    pub fn update(&mut self, now: Instant, has_writes: bool) {
         self.awaited_since = if has_writes { self.awaited_since.or(Some(now)) } else { None };
 
         if self.next_deadline().is_some_and(|at| at <= now) {

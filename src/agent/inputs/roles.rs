@@ -3,6 +3,7 @@
 //!
 //! `Role::term` is set only while this server considers itself the primary. A *vacancy* is a time in which no server is.
 
+use super::own_copy::Service;
 use super::own_hand_over::AlarmChange;
 use crate::agent::logging::event_text;
 use crate::agent::{Agent, OwnApp};
@@ -36,6 +37,8 @@ impl Agent {
             // once.
             let published_at = if runs.peek().is_some() { runs.max().flatten() } else { Some(now) };
 
+            let decision = self.decisions.iter().find(|decision| *decision.name == *app);
+            let is_needed = decision.is_some_and(|decision| decision.may_need(&self.identity.node));
             // A server is called when the configuration has changed to name it as the primary, and its promotion is still
             // to come.
             let was_called = own.role.saved.is_called;
@@ -46,6 +49,8 @@ impl Agent {
                 app,
                 named,
                 copying: own.policy.copying(),
+                has_role_command: own.policy.role_command().is_some(),
+                is_needed,
                 membership: &self.membership,
                 may_act: self.rules.may_act.is_ok(),
                 has_majority: self.rules.votes.has_majority(),
@@ -71,8 +76,18 @@ impl Agent {
             if !own.copies_data() {
                 own.data_copy.handle_success();
             }
-            let has_writes = own.copies_data() && app.instances.iter().any(takes_writes);
-            own.data_copy.update(now, self.wall.unix_secs(now), has_writes);
+            let has_writes = app.instances.iter().any(takes_writes);
+            own.data_copy.note_writes(self.wall.unix_secs(now), has_writes);
+            own.data_copy.update(now, own.copies_data() && has_writes);
+
+            let me = &*self.identity.node;
+            if !own.copies_data() {
+                own.service = Service::default();
+            } else if app.instance(me).is_some_and(|local| local.has_turn) {
+                own.service.handle_own_turn(now);
+            } else {
+                own.service.update(now, app.stand_in().is_some_and(|standby| standby.node == me));
+            }
             if let Some(change) = own.data_copy.poll_event() {
                 let text = if change.kind.is_alarm() { &own.data_copy.cause } else { change.text };
                 findings.push(Finding { app: app.name.clone(), text: text.to_owned(), change });

@@ -1,12 +1,13 @@
-//! Decides when the daemon starts the three children in `tools/standby/`, and takes their results.
+//! Decides when the daemon starts the children in `tools/standby/`, and takes their results.
 //!
 //! The *copy* runs on a standby and fetches the primary's data. The *look-up* asks DNS which servers it has, when the role
 //! rules need to know. The *inspection* runs on the primary and tests whether its data is still there, because after a boot
-//! the volume may be missing. Each child serves all apps.
+//! the volume may be missing. The *restart* runs the operator's `role_command` on a standby. Each child serves all apps.
 
 use core::time::Duration;
 
-use crate::agent::{Action, Agent, OwnApp, StandbyJob};
+use crate::agent::logging::events::Event;
+use crate::agent::{Action, Agent, LogEvent, StandbyJob};
 use crate::control::children::look_up::Published;
 use crate::safety::ranking::backup::Copying;
 use crate::safety::role::DataCheck;
@@ -21,9 +22,9 @@ const INSPECT_EVERY: Duration = Duration::from_secs(3_600);
 
 /// The timers of the children, indexed by [`StandbyJob`].
 #[derive(Default)]
-pub struct StandbyJobs([Timer; 3]);
+pub struct StandbyJobs([Timer; 4]);
 
-/// The schedule of one of the three children.
+/// The schedule of one of the children.
 #[derive(Default)]
 struct Timer {
     /// Set while some app needs this job.
@@ -55,7 +56,9 @@ impl Timer {
 impl Agent {
     /// Decides which children the apps need, and starts those that are due.
     pub(crate) fn start_standby_jobs(&mut self, now: Instant) {
-        let copies = self.rules.has_settled && self.apps.iter().any(OwnApp::copies_data);
+        let copies = self.rules.has_settled
+            && self.apps.iter().any(|own| own.copies_data() || own.role.saved.is_called);
+        let restarts = self.apps.iter().any(|own| own.role.restart.is_due());
         let looks_up = self.apps.iter().any(|own| own.role.needs_look_up());
         // The sources are the apps whose primary this server is (only a primary has a `term`), and whose data picored
         // copies itself. While the data of any is in doubt, inspect it again soon.
@@ -67,14 +70,20 @@ impl Agent {
             timer.due_at = timer.due_at.min(now + SHORT_PAUSE);
         }
 
-        for (job, is_wanted) in
-            [(StandbyJob::Copy, copies), (StandbyJob::LookUp, looks_up), (StandbyJob::Inspect, inspects)]
-        {
+        for (job, is_wanted) in [
+            (StandbyJob::Copy, copies),
+            (StandbyJob::LookUp, looks_up),
+            (StandbyJob::Inspect, inspects),
+            (StandbyJob::Restart, restarts),
+        ] {
             let timer = &mut self.standby_jobs.0[job as usize];
             timer.is_wanted = is_wanted;
             if timer.deadline().is_some_and(|at| at <= now) {
                 timer.started = Some(now);
                 self.actions.push_back(Action::Standby { job });
+                if job == StandbyJob::Restart {
+                    self.apps.iter_mut().for_each(|own| own.role.restart.handle_start());
+                }
             }
         }
     }
@@ -92,12 +101,28 @@ impl Agent {
             StandbyJob::Copy => timer.due_at = (started + COPY_EVERY).max(now + now.since(started)),
             StandbyJob::LookUp => timer.due_at = now + SHORT_PAUSE,
             StandbyJob::Inspect => timer.due_at = now + INSPECT_EVERY,
+            StandbyJob::Restart => timer.due_at = now,
+        }
+        if let (StandbyJob::Restart, Ok(why) | Err(why)) = (job, result)
+            && !why.is_empty()
+        {
+            self.emit(Event::warn(now, LogEvent::RoleCommand, why.replace('\n', "; ")));
         }
         for own in &mut self.apps {
             // Only a look-up and a failed copy have a result here. Otherwise the children report through the control
             // socket.
             match (job, result) {
                 (StandbyJob::Copy, Ok(_)) | (StandbyJob::Inspect, _) => {}
+                (StandbyJob::Restart, _) => {
+                    // The child prints a line for each app whose command has failed.
+                    let start = format!("{}: ", own.name());
+                    let failure =
+                        result.unwrap_or_default().lines().find_map(|line| line.strip_prefix(&start));
+                    if let Some(failure) = failure {
+                        own.data_copy.handle_lack(failure);
+                    }
+                    own.role.restart.handle_end();
+                }
                 (StandbyJob::Copy, Err(why)) => own.data_copy.handle_failure(why),
                 (StandbyJob::LookUp, _) => {
                     let servers =

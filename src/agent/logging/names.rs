@@ -75,6 +75,7 @@ names! {
         Advertise = "advertise",
         AddressChanged = "address-changed",
         WebFiles = "web-files",
+        RoleCommand = "role-command",
         NoInit = "no-init",
         Stop = "stop",
         Stopping = "stopping",

@@ -9,6 +9,8 @@
 //! | A promotion | `Freeze` on the standby, a last copy, `Resign` on the primary, `Promote` on the standby. `Thaw` cancels it. |
 //! | An inspection of this server's data | `Intact` or `Emptied`. |
 
+use core::time::Duration;
+
 use crate::agent::operator::Result;
 use crate::agent::{Agent, ClientId, OwnApp};
 use crate::control::copy::{CopyStep, Exported};
@@ -53,11 +55,13 @@ impl Agent {
                 require_standby(own)?;
                 own.role.saved.term = term;
                 own.role.saved.serial = serial;
+                own.role.restart.handle_new_data();
             }
             // The data has arrived, and is `age_secs` old. With a `fault`, the copy counts as failed all the same.
             CopyStep::Done { age_secs, fault } => {
                 require_standby(own)?;
                 own.role.saved.copied_at = unix_secs.saturating_sub(age_secs);
+                own.service.handle_copy(now, Duration::from_secs(age_secs.min(u32::MAX.into())));
                 match fault {
                     None => own.data_copy.handle_success(),
                     Some(fault) => own.data_copy.handle_failure(fault),
@@ -67,6 +71,7 @@ impl Agent {
             CopyStep::Lacks { age_secs, lack } => {
                 require_standby(own)?;
                 own.role.saved.copied_at = unix_secs.saturating_sub(age_secs);
+                own.service.handle_copy(now, Duration::from_secs(age_secs.min(u32::MAX.into())));
                 own.data_copy.handle_lack(lack);
             }
             CopyStep::Fail { why } => {
@@ -84,6 +89,7 @@ impl Agent {
             CopyStep::Thaw => {
                 require_standby(own)?;
                 own.role.promoting_until = None;
+                own.role.restart.handle_promotion_end();
             }
             CopyStep::Resign { freeze } => {
                 // The primary numbers its freezes, and `freeze` is the one during which the standby made its last copy.
@@ -139,6 +145,7 @@ impl Agent {
             age_secs: copied_at.map(|at| self.wall.unix_secs(now).saturating_sub(at)),
             missing_secs: own.data_copy.missing_secs(saved.copied_at),
             is_stale: own.data_copy.is_stale(saved.copied_at),
+            has_served: own.service.has_served(),
             failure: own.data_copy.cause.to_string(),
         }
     }

@@ -45,6 +45,7 @@ pub fn options(words: &[String], args: &RawArgs) -> Result<InitOptions, String> 
         status_page: args.value("status-page"),
         primary: args.value("primary").map(|name| name.trim().into()),
         copy: args.list("copy"),
+        role_command: None,
         refuse: args.has("refuse"),
         nodes: parse_nodes(&args.list("nodes"))?,
         node: args.value("node"),

@@ -33,6 +33,7 @@ pub fn read(report: &mut Report, app: &Section<'_, App>) -> Option<Backup> {
             standby,
             copy: copy_entries(report, app),
             copy_retention,
+            role_command: app.get(&app::ROLE_COMMAND, report).map(Into::into),
         })
     } else {
         let text = "has no effect, because all healthy servers are published; add \"publish_max\": 1";
@@ -53,6 +54,9 @@ fn check_standby(report: &mut Report, app: &Section<'_, App>, standby: Standby, 
         let text = "would overwrite a standby's writes; set \"standby\": \"read-only\"";
         app.field(&app::COPY).reject(report, text);
     }
+    if standby != Standby::ReadOnly {
+        app.field(&app::ROLE_COMMAND).reject(report, "has no effect; set \"standby\": \"read-only\"");
+    }
 }
 
 /// Reads the entries of `copy`.
@@ -64,6 +68,9 @@ fn copy_entries(report: &mut Report, app: &Section<'_, App>) -> Vec<Box<str>> {
             None => report.at(spot, data::FORMS),
             // With `age:PROGRAM`, the operator copies all the data, so picored has nothing else to copy.
             Some(Data::Age(_)) if entries.len() > 1 => report.at(spot, "must be the only entry"),
+            Some(Data::Except(name)) if !entries.iter().any(|(other, _)| could_have(other, name)) => {
+                report.at(spot, "is in none of the listed folders and databases")
+            }
             Some(_) if valid.contains(&(*text).into()) => {
                 report.at(spot, "is the same entry again; remove it")
             }
@@ -74,4 +81,17 @@ fn copy_entries(report: &mut Report, app: &Section<'_, App>) -> Vec<Box<str>> {
         report.show_list(&app::COPY, &valid);
     }
     valid
+}
+
+/// Whether the data of this entry can include what follows `except:`, which is a path or a table.
+fn could_have(entry: &str, excepted: &str) -> bool {
+    match Data::parse(entry) {
+        Some(Data::Folder(folder)) => {
+            let within =
+                excepted.strip_prefix(folder.trim_end_matches('/')).and_then(|rest| rest.strip_prefix('/'));
+            within.is_some_and(|within| !within.is_empty() && within.split('/').all(|name| name != ".."))
+        }
+        Some(Data::Sqlite(_) | Data::MariaDb(_) | Data::PostgreSql(_)) => !excepted.starts_with('/'),
+        Some(Data::Age(_) | Data::Except(_)) | None => false,
+    }
 }

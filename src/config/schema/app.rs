@@ -77,11 +77,14 @@ pub static PREFER: Setting<App, List> = set("prefer", 0..=MEMBERS_MAX, &texts(1.
 pub static STANDBY: Setting<App, Standby> = word("standby", Standby::Writable.as_str());
 
 /// The folders and databases that a standby copies from the primary.
-pub static COPY: Setting<App, List> = set("copy", 0..=16, &texts(1..=512, Format::Data));
+pub static COPY: Setting<App, List> = set("copy", 0..=64, &texts(1..=512, Format::Data));
 
 /// How long a standby keeps the data that its copies have replaced.
 pub static COPY_RETENTION: Setting<App, Duration> =
     duration("copy_retention", secs(0)..=hours(30 * 24)).default(hours(7 * 24));
+
+/// The shell command that makes the application follow a change of its server's role.
+pub static ROLE_COMMAND: Setting<App, Option<Text>> = text("role_command", 1..=512, Format::Printable);
 
 /// The addresses to publish for this app. The key is declared like the one at the top level.
 pub static PUBLISH: Setting<App, List> = top::PUBLISH.repeated();
@@ -113,6 +116,7 @@ impl Object for App {
         &STANDBY.key,
         &COPY.key,
         &COPY_RETENTION.key,
+        &ROLE_COMMAND.key,
         &PUBLISH.key,
     ];
 }

@@ -71,6 +71,8 @@ replies! {
         pub missing_secs: u64,
         /// Set if the standby's data is so old that a promotion without a new copy needs `--force`.
         pub is_stale: bool,
+        /// Set on a standby that has had visitors, until a copy has followed the last of them.
+        pub has_served: bool,
         /// Why the last copy has failed, or empty.
         pub failure: String,
     }

@@ -38,6 +38,8 @@ replies! {
         /// The app's primary. Only an app with `"publish_max": 1` has one. It is `null` while this node still waits for
         /// its peers after its start.
         pub primary: Option<String>,
+        /// What to do if the primary is dead.
+        pub advice: Option<String>,
         pub jobs: Vec<WhyJob>,
         /// The state of the app on all servers together. Older versions send none.
         pub site: Word<SiteState>,

@@ -5,10 +5,12 @@
 //! operator.
 
 use core::fmt;
+use core::time::Duration;
 
 use super::world::AppDecision;
-use crate::safety::hand_over::{is_out, is_primary, takes_writes};
+use crate::safety::hand_over::{is_out, is_primary, is_trusted_with_reads, takes_writes};
 use crate::safety::ranking::Instance;
+use crate::text::duration;
 
 /// A standby that serves in place of the primary.
 pub struct StandIn<'a> {
@@ -18,6 +20,17 @@ pub struct StandIn<'a> {
     pub is_read_only: bool,
     /// The standby's instance of the app.
     pub instance: &'a Instance,
+    /// Set if the primary is dead, so that only a promotion may bring the writes back.
+    pub promotion: Option<Promotion<'a>>,
+}
+
+/// The advice to promote a standby.
+pub struct Promotion<'a> {
+    app: &'a str,
+    node: &'a str,
+    primary: &'a str,
+    /// For how long the primary has taken writes since the standby's last copy, if that is known.
+    loss: Option<Duration>,
 }
 
 /// A site without a usable primary. No server can take writes until the operator chooses whose data counts.
@@ -83,7 +96,25 @@ impl AppDecision {
         let standby = servers.find(|server| *server.node != *primary && !is_out(server))?;
 
         let is_read_only = self.has_read_only_standby && !self.instances.iter().any(takes_writes);
-        Some(StandIn { node: &standby.node, primary, is_read_only, instance: standby })
+        let is_dead = self.instance(primary).is_some_and(|server| !server.member.is_running());
+        let has_copy = self.has_copy_ages && standby.copied_at > 0;
+        let loss =
+            has_copy.then(|| Duration::from_secs(self.writes_until.saturating_sub(standby.copied_at.into())));
+        let promotion = (is_read_only && is_dead).then_some(Promotion {
+            app: &self.name,
+            node: &standby.node,
+            primary,
+            loss,
+        });
+        Some(StandIn { node: &standby.node, primary, is_read_only, instance: standby, promotion })
+    }
+
+    /// Whether the standby `node` may get visitors now: the primary is in trouble, or DNS is to have the standby.
+    pub fn may_need(&self, node: &str) -> bool {
+        let primary = self.instances.iter().find(|server| server.is_only_writer);
+        primary.is_some_and(|primary| {
+            is_out(primary) || !is_trusted_with_reads(primary, &self.overall) || self.overall.desires(node)
+        })
     }
 }
 
@@ -102,6 +133,17 @@ impl fmt::Display for StandIn<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let writes = if self.is_read_only { ", and refuses writes" } else { "" };
         write!(f, "the standby {} serves instead of {}{writes}", self.node, self.primary)
+    }
+}
+
+impl fmt::Display for Promotion<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { app, node, primary, .. } = self;
+        write!(f, "If {primary} will not return soon, run `picored promote {app}` on {node}")?;
+        match self.loss {
+            Some(loss) => write!(f, ", which loses up to {} of writes", duration(loss)),
+            None => Ok(()),
+        }
     }
 }
 

@@ -87,6 +87,8 @@ pub struct AppDecision {
     pub has_read_only_standby: bool,
     /// Whether `copy` is set, so that the standbys announce the age of their data.
     pub has_copy_ages: bool,
+    /// When the primary was last seen to take writes, in Unix seconds.
+    pub writes_until: u64,
     /// The addresses that can take this server's visitors while its door should be closed. If there are none, this
     /// server must not refuse visitors.
     pub substitutes: Box<[Address]>,

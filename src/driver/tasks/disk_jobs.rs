@@ -41,6 +41,8 @@ impl DiskJob {
             Self::HandOver(HandOverJob::Prove) | Self::Upkeep(UpkeepJob::WebFiles) => 600,
             // Inspecting the primary's data may count all rows of a site's database.
             Self::Standby(StandbyJob::Inspect) => 600,
+            // The child limits each app's command.
+            Self::Standby(StandbyJob::Restart) => 600,
             // A first copy may have many gigabytes.
             Self::Standby(StandbyJob::Copy) => 6 * 3_600,
         })

@@ -43,7 +43,7 @@ impl Driver {
     }
 
     pub fn standby_job_ended(&mut self, now: Instant, job: StandbyJob, result: DiskResult<'_>) {
-        self.agent.handle_standby_job(now, job, output_of(result).as_deref().map_err(String::as_str));
+        self.agent.handle_standby_job(now, job, own_words(result).as_deref().map_err(String::as_str));
     }
 
     pub fn start_upkeep(&mut self, now: Instant, job: UpkeepJob, input: String) {
@@ -73,12 +73,7 @@ impl Driver {
     }
 
     pub fn upkeep_ended(&mut self, now: Instant, job: UpkeepJob, result: DiskResult<'_>) {
-        // This child explains its own failures, so its exit code would add nothing.
-        let output = match result {
-            Ok((Exit::Code(1..), why)) if !why.is_empty() => Err(String::from_utf8_lossy(why).trim().into()),
-            result => output_of(result),
-        };
-        self.agent.handle_upkeep(now, job, output.as_deref().map_err(String::as_str));
+        self.agent.handle_upkeep(now, job, own_words(result).as_deref().map_err(String::as_str));
     }
 }
 
@@ -87,4 +82,12 @@ fn output_of(result: DiskResult<'_>) -> Result<Cow<'_, str>, String> {
     let (exit, output) = result?;
     let text = String::from_utf8_lossy(output);
     if *exit == Exit::Code(0) { Ok(text) } else { Err(format!("{exit}: {}", text.trim())) }
+}
+
+/// Like [`output_of`], for a child that explains its own failures, so that its exit code would add nothing.
+fn own_words(result: DiskResult<'_>) -> Result<Cow<'_, str>, String> {
+    match result {
+        Ok((Exit::Code(1..), why)) if !why.is_empty() => Err(String::from_utf8_lossy(why).trim().into()),
+        result => output_of(result),
+    }
 }

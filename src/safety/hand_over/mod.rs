@@ -17,7 +17,7 @@ use crate::encoding::names::names;
 use crate::safety::ranking::{Instance, Verdict};
 pub use fitness::{is_out, is_primary, refuses_writes, takes_over, takes_writes};
 use takers::main_server;
-pub use takers::takers;
+pub use takers::{is_trusted_with_reads, takers};
 
 names! {
     /// Whether the hand-over works for a site on this server, according to the last test.

@@ -61,7 +61,7 @@ pub(super) fn main_server<'a>(
 
 /// Whether the standbys should pass reads on to this primary. They can safely answer reads themselves, so they do that at
 /// the first sign of trouble.
-fn is_trusted_with_reads(primary: &Instance, decision: &Decision) -> bool {
+pub fn is_trusted_with_reads(primary: &Instance, decision: &Decision) -> bool {
     // An impaired primary, such as a slow one, is trusted only while it should be in DNS.
     let is_impaired = primary.strain().is_some() || primary.verdict().rank() == Rank::Impaired;
     // A frozen primary refuses writes during a promotion, but its data is still the newest.

@@ -17,7 +17,7 @@ use crate::encoding::names::names;
 use crate::safety::addresses::{Address, contains};
 use crate::safety::{Decision, Reason};
 
-/// An app's `publish_max`, `prefer`, `standby`, `copy` and `copy_retention`.
+/// An app's `publish_max`, `prefer`, `standby`, `copy`, `copy_retention` and `role_command`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Backup {
     /// The most servers that are published at a time.
@@ -29,6 +29,8 @@ pub struct Backup {
     pub copy: Vec<Box<str>>,
     /// How long a standby keeps what its copies have replaced.
     pub copy_retention: Duration,
+    /// The shell command that restarts the application.
+    pub role_command: Option<Box<str>>,
 }
 
 /// The prefix of a `copy` entry that names a program, which reports the age of the operator's own copy.
@@ -85,6 +87,7 @@ impl Backup {
             standby: Standby::Writable,
             copy: Vec::new(),
             copy_retention: Duration::ZERO,
+            role_command: None,
         }
     }
 

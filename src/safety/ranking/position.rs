@@ -32,6 +32,8 @@ names! {
         /// A standby that has not yet proved that it is read-only. The proof is that its web server refuses a test
         /// write.
         Unproven = "unproven",
+        /// A standby runs the operator's `role_command` before it serves.
+        Restarting = "restarting",
     }
 }
 
@@ -42,6 +44,7 @@ impl Stage {
             Self::Behind => Some("has older data than a standby"),
             Self::NoData => Some("has no copy of the data yet"),
             Self::Unproven => Some("has not proved that it refuses writes"),
+            Self::Restarting => Some("is restarting its application"),
             Self::Ready | Self::New | Self::Unheard | Self::Trial | Self::Frozen | Self::Promoting => None,
         }
     }

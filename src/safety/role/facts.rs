@@ -18,6 +18,9 @@ pub struct RoleFacts<'a> {
     pub named: &'a str,
     /// Whether picored or the operator copies the data to the standbys.
     pub copying: Copying,
+    pub has_role_command: bool,
+    /// At the last pass, the primary was in trouble or this server was chosen for DNS. So it may get visitors now.
+    pub is_needed: bool,
     pub membership: &'a Membership,
     /// The safety rules for the whole node, such as the quorum, let it change DNS.
     pub may_act: bool,

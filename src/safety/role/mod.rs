@@ -3,10 +3,11 @@
 //!
 //! The file `terms` decides which of the two roles this server has. Then `primary` or `standby` finds the stage.
 //! `serials` shows whether a primary has lost data, and `wait` lets it go on if it cannot reach a standby after a boot.
-//! `facts` is the input, and `saved` is what the state file keeps.
+//! `restart` says when a standby restarts its application. `facts` is the input, and `saved` is what the state file keeps.
 
 mod facts;
 mod primary;
+mod restart;
 mod saved;
 mod serials;
 mod standby;
@@ -18,6 +19,8 @@ use core::time::Duration;
 use super::ranking::position::{Position, Stage};
 use crate::time::Instant;
 pub use facts::RoleFacts;
+pub use restart::COMMAND_TIME_MAX;
+use restart::Restart;
 pub use saved::{DataCheck, SavedRole};
 use wait::StandbyWait;
 
@@ -44,6 +47,7 @@ pub struct Role {
     pub freezes: u64,
     /// When the lease of this standby's promotion ends. See [`PROMOTION_LEASE`].
     pub promoting_until: Option<Instant>,
+    pub restart: Restart,
     /// The primary's wait, after a boot, for standbys that it cannot reach.
     wait: StandbyWait,
     /// When the primary next increments its serial. It does so by time if picored does not make the copies.
@@ -67,6 +71,7 @@ impl Role {
         stage: Stage::Ready,
         freezes: 0,
         promoting_until: None,
+        restart: Restart::NONE,
         wait: StandbyWait::NONE,
         next_tick: Instant::ZERO,
         inspection_until: None,

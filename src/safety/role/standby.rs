@@ -10,6 +10,7 @@ impl Role {
     pub(super) fn update_standby(&mut self, facts: &RoleFacts<'_>) -> Stage {
         if facts.copying != Copying::Made {
             self.repeat_primary_position(facts);
+            self.restart.handle_new_data();
         }
 
         // `is_proven` means that the standby has refused a test write.
@@ -17,10 +18,12 @@ impl Role {
             Stage::Promoting
         } else if self.lacks_data(facts) {
             Stage::NoData
-        } else if self.saved.is_proven {
-            Stage::Ready
-        } else {
+        } else if !self.saved.is_proven {
             Stage::Unproven
+        } else if facts.has_role_command && self.restart.update(facts.is_needed) {
+            Stage::Restarting
+        } else {
+            Stage::Ready
         }
     }
 

@@ -63,8 +63,8 @@ impl Role {
         // the primary announces it as its successor.
         self.saved.is_called |=
             facts.named == facts.me && primary.is_some_and(|primary| primary.successor == facts.me);
-        // If picored makes the copies, the promotion waits until its child has made the last one.
-        if self.saved.is_called && facts.copying != Copying::Made {
+        // If there is a last copy to make or a command to run, a child does that, and then promotes this server.
+        if self.saved.is_called && facts.copying != Copying::Made && !facts.has_role_command {
             self.promote(facts.membership, facts.app, facts.unix_secs);
         }
     }

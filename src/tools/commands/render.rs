@@ -50,6 +50,7 @@ fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
     if let Some(primary) = &app.primary {
         labelled(out, "  primary", primary);
     }
+    optional(out, "  next", app.advice.as_ref());
     // `holds` is the answer of `picored holds`: whether the app is active on this server.
     if let Some(holds) = app.holds {
         labelled(out, "  active", if holds { "yes, on this server" } else { "not on this server" });
@@ -190,6 +191,7 @@ mod tests {
             not_served: false,
             holds: None,
             primary: None,
+            advice: None,
             name: "web".into(),
             guard: Some("only 1 of at least 2 up: nothing is removed".into()),
             addresses: vec![address],

@@ -1,5 +1,6 @@
 //! What all tools need from the machine that they run on.
 
+pub mod dialogue;
 pub mod exec_failure;
 pub mod file;
 pub mod page;
@@ -7,4 +8,5 @@ pub mod place;
 pub mod program;
 pub mod sandbox;
 pub mod sock_diag;
+pub mod terminal;
 pub mod users;

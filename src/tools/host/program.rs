@@ -7,7 +7,7 @@ use std::thread;
 
 use crate::driver::disk::files::{self, PATH};
 
-const PIPE_BUFFER: usize = 64 << 10;
+pub(super) const PIPE_BUFFER: usize = 64 << 10;
 
 /// Writes a program's standard input. It runs in a thread of its own.
 pub type Input<'a> = &'a (dyn Fn(&mut dyn Write) -> io::Result<()> + Sync);

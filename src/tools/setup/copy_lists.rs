@@ -85,7 +85,7 @@ fn overlaps(config: &Config) -> Vec<Overlap<'_>> {
 fn share_data(one: &str, other: &str) -> bool {
     match (path_of(one), path_of(other)) {
         (Some(one), Some(other)) => one.starts_with(other) || other.starts_with(one),
-        _ => one == other,
+        _ => one == other && !matches!(Data::parse(one), Some(Data::Except(_))),
     }
 }
 

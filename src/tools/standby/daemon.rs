@@ -47,10 +47,7 @@ impl DaemonClient<'_> {
     pub fn report_copy(self, age_secs: u64, lacks: &[String]) -> Result<(), String> {
         match lacks {
             [] => self.report_durably(CopyStep::Done { age_secs, fault: None }),
-            // The daemon of version 0.9 rejects the step `Lacks`. It is then told the same text as a fault of the copy.
-            [lack, ..] => self
-                .report(CopyStep::Lacks { age_secs, lack })
-                .or_else(|_| self.report(CopyStep::Done { age_secs, fault: Some(lack) })),
+            [lack, ..] => self.report(CopyStep::Lacks { age_secs, lack }),
         }
     }
 

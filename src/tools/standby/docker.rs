@@ -119,5 +119,9 @@ fn inspect(names: &[&str]) -> Result<Vec<Container>, String> {
 }
 
 fn engine() -> Command {
-    program::command(program::either("docker", "podman"))
+    program::command(engine_name())
+}
+
+pub fn engine_name() -> &'static str {
+    program::either("docker", "podman")
 }

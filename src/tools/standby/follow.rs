@@ -13,7 +13,7 @@ use core::time::Duration;
 use super::fetch::repair::{self, Threshold};
 use super::fetch::{self, CopyOccasion};
 use super::link::SshLink;
-use super::promotion;
+use super::promotion::{self, Consent};
 use super::record::CopyRecord;
 use super::site::{Say, StandbyApp};
 use super::store::SaveStore;
@@ -21,6 +21,7 @@ use crate::config::data::Data;
 use crate::control::Role;
 use crate::control::copy::CopyStep;
 use crate::driver::disk::files;
+use crate::safety::ranking::backup::Copying;
 use crate::text::duration;
 use crate::tools::host::program;
 
@@ -50,18 +51,19 @@ pub fn follow_primary(
         say(&format!("{} is the primary", site.node()));
         return Ok(Vec::new());
     }
-    let record = CopyRecord::read(site);
-    let was_refused = record.refusal.is_some();
+    let was_refused = CopyRecord::read(site).refusal.is_some();
     // The promotion is no longer asked for, so its refusal must not block a later one.
     if was_refused && !role.is_called {
-        CopyRecord { refusal: None, ..record }.write(site)?;
+        CopyRecord::update(site, |record| record.refusal = None)?;
     }
     // Each attempt at a promotion stops the site's writes for a while. So after a refusal, the daemon does not try
     // again as long as the primary takes writes. Only the operator can.
     let waits_for_operator = was_refused && caller == CopyCaller::Daemon && role.has_writes;
-    // The `false` means without `--force`.
     if role.is_called && !waits_for_operator {
-        return promotion::run(site, false, say).map(|()| Vec::new());
+        return promotion::run(site, Consent::Implied, say).map(|()| Vec::new());
+    }
+    if site.copying() == Copying::Unknown {
+        return Ok(Vec::new());
     }
 
     // The setting `copy` names only a program that tells the data's age.
@@ -72,6 +74,7 @@ pub fn follow_primary(
     let result = copy(site, &role, caller, say);
     if let Err(why) = &result {
         let _ = site.daemon().report(CopyStep::Fail { why });
+        let _ = fetch::note_service(site, &role);
         // Even without a copy, delete the expired saves of data that earlier copies have replaced.
         SaveStore::of(site).review(site);
         // The primary takes no writes, so it is probably down. No new copy will come soon, and this server may be

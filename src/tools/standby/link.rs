@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 
 use super::disk::Scratch;
 use super::key::SshKey;
-use super::protocol::{ASK, Question, SEND, Step};
+use super::protocol::{ASK, EXPORT_PREFIX, Place, Question, SEND, Step};
 use super::site::StandbyApp;
 use super::sshd;
 use crate::encoding::json;
@@ -34,7 +34,7 @@ const LOGIN_POLLS_MAX: u32 = 3_000;
 /// our login's signature is valid only for our own session.
 const LOGIN: &str = "-F /dev/null -M -N -l root -o BatchMode=yes -o IdentitiesOnly=yes -o LogLevel=ERROR \
     -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o GlobalKnownHostsFile=/dev/null -o Compression=yes \
-    -o ConnectTimeout=10 -o ServerAliveInterval=10 -o KexAlgorithms=^curve25519-sha256";
+    -o ConnectTimeout=10 -o ServerAliveInterval=10";
 /// ssh's options for a session over the master connection. It must never open a connection of its own, which would lack the
 /// proof.
 const SESSION: &str = "-F /dev/null -o ProxyCommand=false -o LogLevel=ERROR";
@@ -122,15 +122,18 @@ impl<'a> SshLink<'a> {
         }
     }
 
-    /// Builds an rsync command that fetches one folder or dump. `position` is its index in the app's setting `copy`.
-    /// The caller adds the options and the destination.
-    pub fn rsync(&self, position: usize) -> Command {
+    /// Builds an rsync command that fetches one folder or dump. The caller adds the options and the destination.
+    pub fn rsync(&self, place: Place) -> Command {
         let mut rsync = self.command("rsync");
         let node = base64::encode(self.site.node().as_bytes());
+        let place = match place {
+            Place::Folder(position) => position.to_string(),
+            Place::Export(position) => format!("{EXPORT_PREFIX}{position}"),
+        };
         rsync.arg(format!("--rsh=ssh {SESSION} -S socket"));
         // The far end gets `--rsync-path` as its command, so that carries our arguments. The host name `source` is a dummy,
         // because ssh uses the master's socket.
-        rsync.arg(format!("--rsync-path={SEND} {} {node} {position}", self.site.app)).arg("source:.");
+        rsync.arg(format!("--rsync-path={SEND} {} {node} {place}", self.site.app)).arg("source:.");
         rsync
     }
 
@@ -157,9 +160,19 @@ impl Drop for SshLink<'_> {
 fn start_master(addr: SocketAddr, ssh_port: u16, key: &SshKey, folder: &Path) -> Result<Child, String> {
     let mut ssh = program::command("ssh");
     ssh.args(LOGIN.split_whitespace()).args(["-S", "socket", "-p", &ssh_port.to_string()]);
+    ssh.args(key_exchanges().map(|list| format!("-oKexAlgorithms={list}")));
     ssh.arg("-i").arg(key.write()?).arg(addr.ip().to_canonical().to_string());
     let master = ssh.current_dir(folder).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     master.map_err(|error| program::not_started(&ssh, &error))
+}
+
+/// ssh's own key exchanges, with Curve25519 first. The default of newer versions takes most of the CPU time of a small copy.
+fn key_exchanges() -> Option<String> {
+    let settings = program::run(program::command("ssh").args(["-F", "/dev/null", "-G", "source"])).ok()?;
+    let mut names =
+        Vec::from_iter(settings.lines().find_map(|line| line.strip_prefix("kexalgorithms "))?.split(','));
+    names.sort_by_key(|name| !name.starts_with("curve25519-sha256"));
+    Some(names.join(","))
 }
 
 /// Runs `ssh` with the question as its input.

@@ -11,11 +11,11 @@ use std::fs::{self, File};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
+use super::disk;
 use super::folder::survey::Folder;
 use super::rules::{self, DataVersion};
 use super::site::StandbyApp;
 use super::state::{self, DataState};
-use super::{database, disk};
 use crate::config::data::Data;
 use crate::control::copy::CopyStep;
 use crate::encoding::json;
@@ -140,13 +140,13 @@ pub fn is_lost(site: &StandbyApp<'_>, term: u64) -> Result<bool, String> {
 fn births(site: &StandbyApp<'_>, data: Data<'_>) -> Result<Vec<String>, String> {
     match data {
         Data::Folder(path) => Ok(Folder::open(site, path)?.births()),
-        _ => database::open(data)?.births(),
+        _ => site.database(data)?.births(),
     }
 }
 
 fn count(site: &StandbyApp<'_>, data: Data<'_>) -> Result<u64, String> {
     match data {
-        Data::Folder(path) => Ok(Folder::open(site, path)?.inspect()?.item_count),
-        _ => database::open(data)?.count_rows(),
+        Data::Folder(path) => Folder::open(site, path)?.count_files(),
+        _ => site.database(data)?.count_rows(),
     }
 }

@@ -20,6 +20,7 @@ mod drain;
 mod fetch;
 mod folder;
 mod follow;
+mod jobs;
 mod key;
 mod link;
 mod look_up;
@@ -30,6 +31,7 @@ mod protocol;
 mod readiness;
 mod record;
 mod rights;
+mod role_command;
 mod rules;
 mod serve;
 mod set_up;
@@ -38,8 +40,9 @@ mod sshd;
 mod state;
 mod store;
 mod turns;
+mod writers;
 
-pub use proposal::find as find_site_data;
+pub use proposal::{find as find_site_data, restart_command};
 pub use readiness::{CopyFinding, awaits_first_copy, findings as copy_findings};
 pub use set_up::{authorize as authorize_peers, catch_up as set_up_copies};
 pub use turns::{BeforeCommand, before_command};
@@ -56,8 +59,10 @@ use crate::driver::os::console::{print, print_or_fail};
 use crate::driver::os::exit;
 use crate::safety::ranking::backup::Copying;
 use crate::text::{typed, visible};
+use crate::tools::host::terminal;
 use crate::tools::roster;
 use follow::{CopyCaller, follow_primary};
+use promotion::Consent;
 use site::StandbyApp;
 pub use site::saves_folder;
 
@@ -73,6 +78,9 @@ pub fn run_internal(mut args: impl Iterator<Item = OsString>) -> u8 {
         (Some(StandbyJob::Copy), _) => load(&path).map(|config| copy_all(&config, &path)),
         (Some(StandbyJob::LookUp), _) => load(&path).map(|config| look_up::lines(&config)),
         (Some(StandbyJob::Inspect), _) => load(&path).map(|config| inspect_all(&config, &path)),
+        (Some(StandbyJob::Restart), _) => {
+            load(&path).map(|config| role_command::run_due(StandbyApp::all(&config, &path)))
+        }
         (None, Some(key::SERVE)) => load(&path).and_then(|config| serve::run(&config, &path)),
         (None, Some("remove")) => set_up::remove(),
         (None, _) => Err("there is no such step".into()),
@@ -100,15 +108,19 @@ pub fn promote(path: &Path, app: &str, is_forced: bool) -> u8 {
     let result = load(path).and_then(|config| {
         let site = named_sites(&config, path, Some(app))?.remove(0);
         let _lock = record::lock(&site)?;
-        with_app(&site, promotion::run(&site, is_forced, &|line| say(&site, line)))?;
+        let consent = match (is_forced, terminal::exists()) {
+            (true, _) => Consent::Forced,
+            (false, true) => Consent::Asked,
+            (false, false) => Consent::Implied,
+        };
+        with_app(&site, promotion::run(&site, consent, &|line| say(&site, line)))?;
 
-        // The configuration names the primary as the first server in the setting `prefer`. Remind the operator to
-        // update it.
+        // The configuration names the primary as the first server in the setting `prefer`.
         let (me, named) = (site.node(), site.policy.named_primary().unwrap_or_default());
         Ok(if me == named {
             String::new()
         } else {
-            format!("Name {me} first in \"prefer\", and install that file on all servers.\n")
+            format!("Nothing else is needed now. With your next change of the configuration, name {me} first in \"prefer\".\n")
         })
     });
     print_or_fail(result, exit::REFUSED)
@@ -143,7 +155,7 @@ fn copy_all(config: &Config, path: &Path) -> String {
     let _ = rustix::process::setsid();
     let _ = rustix::process::setpriority_process(None, NICE);
 
-    for site in StandbyApp::all(config, path).filter(|site| site.copying() != Copying::Unknown) {
+    for site in StandbyApp::all(config, path).filter(|site| site.policy.has_standby_work()) {
         match record::try_lock(&site) {
             Ok(None) => {}
             Ok(Some(_lock)) if turns::is_paused(&site) => {}
@@ -168,6 +180,9 @@ fn inspect_all(config: &Config, path: &Path) -> String {
     for site in StandbyApp::all(config, path).filter(|site| site.copying() == Copying::Made) {
         if site.daemon().role().is_ok_and(|role| role.primary.as_deref() == Some(site.node())) {
             let _ = loss::inspect(&site);
+            if site.daemon().role().is_ok_and(|role| role.has_writes) {
+                jobs::keep_running(&site);
+            }
             if let Ok(Some(_lock)) = record::try_lock(&site) {
                 let _ = std::fs::remove_dir_all(site.folder().join("dumps"));
                 store::SaveStore::of(&site).review(&site);

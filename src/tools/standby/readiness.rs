@@ -11,7 +11,7 @@ use super::folder::survey::Folder;
 use super::key::{self, SshKey};
 use super::site::{StandbyApp, saves_folder};
 use super::store::{NOTICE, SaveKind, SaveStore};
-use super::{database, disk, promotion, sshd};
+use super::{disk, promotion, sshd};
 use crate::config::Config;
 use crate::config::data::Data;
 use crate::control::Role;
@@ -107,7 +107,7 @@ fn test_entry(site: &StandbyApp<'_>, data: Data<'_>, is_source: bool) -> Result<
         Data::Folder(path) => Folder::open(site, path)?.test(),
         _ => {
             program::require("gzip", "gzip")?;
-            database::open(data)?.test(is_source)?;
+            site.database(data)?.test(is_source)?;
             // Asking for 0 bytes tests whether the disk is nearly full.
             disk::require_room(&site.folder(), 0)
         }

@@ -1,6 +1,6 @@
 //! The *record* in which a standby notes what it has copied of one app, and the lock that allows one copy at a time.
 //!
-//! The record is a file in the app's folder. picored 0.9 can read it too.
+//! The record is a file in the app's folder.
 //!
 //! An *entry* is one folder or database in the app's setting `copy`, and the *source* is the server that gave the copy. A
 //! *save* is a folder in this server's *store*, with the data that a copy has replaced. *Births*, such as times of
@@ -20,21 +20,37 @@ use super::database::dump::Dump;
 use super::disk;
 use super::site::StandbyApp;
 use super::state::{self, Volume};
+use super::writers::{self, HeldFile};
 use crate::encoding::json;
+use crate::text::alike;
 
 /// The content of `record.json`: what this standby has copied of one app.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CopyRecord {
-    /// The term of the source of the last copy. Version 0.9 has it only here, and not for each entry.
-    pub term: u64,
-    /// The boot ID of the source of the last copy. Version 0.9 has it only here, and not for each entry.
-    pub boot: String,
+    /// The stored format 1 has the source's term only here, and not for each entry.
+    #[serde(skip_serializing)]
+    term: u64,
+    /// The same for the source's boot ID.
+    #[serde(skip_serializing)]
+    boot: String,
     /// What this server has of each entry of `copy`, by the entry's text.
     pub parts: BTreeMap<String, Loaded>,
     /// Why the last promotion was refused. Each attempt stops the site's writes for a while. So while this is set and the
     /// primary takes writes, the daemon does not try again, and only the operator can.
     pub refusal: Option<String>,
+    /// Set from the time at which this standby gets visitors, until a copy has saved what they have written.
+    pub service: Option<Service>,
+}
+
+/// A time in which this standby has served instead of the primary.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Service {
+    /// The name of the save with the writes of that time, once there are any.
+    pub save: Option<String>,
+    /// The number of dumps in that save.
+    pub dump_count: u32,
 }
 
 /// What this server has of one entry.
@@ -54,7 +70,13 @@ pub struct Loaded {
     pub boot: String,
     /// The births of the data here, after the copy. They show if other data has taken its place since.
     pub own_births: Vec<String>,
+    /// The tables or files that the last copy has found to differ from the source's.
+    pub differences: Vec<String>,
 
+    /// The digests of a folder's listings on the source and here. They are empty unless the two were proved equal.
+    pub listings: [String; 2],
+    /// The files that copies have replaced in a folder, and that a program still has open.
+    pub held_files: Vec<HeldFile>,
     /// The digest of a folder here, after the copy.
     pub own_digest: String,
     /// The volumes of a folder here, after the copy. `None` in a record of version 0.9.
@@ -98,7 +120,7 @@ pub struct Doubt {
 pub struct PendingSave {
     /// The save's name in the store.
     pub name: String,
-    /// Set if the folder had changed after the last copy that the new primary got.
+    /// Set if the folder has writes that the primary lacks.
     pub has_lost_writes: bool,
 }
 
@@ -112,7 +134,7 @@ pub struct Inherited {
     pub term: u64,
     pub serial: u64,
     pub digest: String,
-    /// The digest of each table's rows in the dump, by the table's name.
+    /// The identity of each table's piece, by the table's name.
     pub pieces: BTreeMap<String, String>,
 }
 
@@ -151,7 +173,27 @@ impl CopyRecord {
             loaded.term = record.term;
             loaded.boot.clone_from(&record.boot);
         }
-        record
+        Self { term: 0, boot: String::new(), ..record }
+    }
+
+    /// Reads the record, and writes it with a change.
+    pub fn update(site: &StandbyApp<'_>, change: impl FnOnce(&mut Self)) -> Result<(), String> {
+        let mut record = Self::read(site);
+        change(&mut record);
+        record.write(site)
+    }
+
+    /// Why this server's data is not fit for a primary, each with its remedy: what differs from the source's, and the replaced
+    /// files that a program has open.
+    pub fn flaws(&self, site: &StandbyApp<'_>) -> Vec<String> {
+        let mut flaws = Vec::new();
+        for (entry, loaded) in self.parts.iter().filter(|(_, loaded)| !loaded.differences.is_empty()) {
+            flaws.push(format!("{entry} differs from the primary's in {}", alike::few(&loaded.differences)));
+        }
+        if site.policy.role_command().is_none() {
+            flaws.extend(writers::lack(self.parts.values().flat_map(|loaded| &loaded.held_files)));
+        }
+        flaws
     }
 
     /// Writes the record, unless the file already has the same.

@@ -85,7 +85,7 @@ fn is_replaced(before: &Piece, old: &Index, new: &Index, is_recreated: bool) -> 
     let Some(now) = new.piece(&before.name) else { return true };
     let is_new_table =
         is_recreated || old.table_births.get(&before.name) != new.table_births.get(&before.name);
-    now.rows == 0 || (is_new_table && now.digest != before.digest)
+    now.rows == 0 || (is_new_table && !now.has_rows_of(before))
 }
 
 /// Whether a counter has gone down by more than the deletion of a few rows could explain.
@@ -104,7 +104,13 @@ pub fn is_superseded(own: DataVersion, inherited: &Inherited) -> bool {
 
 /// The tables here that have changed since the last copy that the new primary got.
 pub fn tables_with_later_writes<'a>(own: &'a Index, inherited: &Inherited) -> Vec<&'a str> {
-    let changed = own.lasting_rows().filter(|piece| inherited.pieces.get(&piece.name) != Some(&piece.digest));
+    let is_inherited = |piece: &Piece| {
+        inherited
+            .pieces
+            .get(&piece.name)
+            .is_some_and(|known| known == piece.identity() || *known == piece.digest)
+    };
+    let changed = own.lasting_rows().filter(|piece| !is_inherited(piece));
     changed.map(|piece| &*piece.name).collect()
 }
 

@@ -24,7 +24,8 @@ use crate::tools::host::sandbox;
 /// primary.
 const SETTLE_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The name of the systemd drop-in that gives picored's service the rights that the copy needs. Without it, the shipped
-/// unit keeps picored from writing to /home and /usr, and from setting a folder's set-group-ID bit.
+/// unit keeps picored from writing to /home and /usr, from setting a folder's set-group-ID bit, and from seeing which
+/// files the application has open.
 const DROP_IN: &str = "copy.conf";
 const DROP_IN_TEXT: &str =
     "# picored has written this, because the copy of the data must keep its owners and modes.
@@ -32,7 +33,7 @@ const DROP_IN_TEXT: &str =
 ProtectSystem=no
 ProtectHome=no
 RestrictSUIDSGID=no
-CapabilityBoundingSet=CAP_FSETID
+CapabilityBoundingSet=CAP_FSETID CAP_SYS_PTRACE
 ";
 
 /// Lets the other servers copy from this one if an app needs that, and otherwise removes their access. A standby grants
@@ -66,7 +67,7 @@ pub fn catch_up(config: &Config, path: &Path, say: Say<'_>) -> Vec<String> {
     // The files that are created meanwhile are private to their owner.
     let umask = rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
     let mut failures = Vec::new();
-    for site in StandbyApp::all(config, path).filter(|site| site.copying() != Copying::Unknown) {
+    for site in StandbyApp::all(config, path).filter(|site| site.policy.has_standby_work()) {
         failures.extend(catch_up_site(&site, &|line| say(&format!("{}: {line}", site.app))).err());
     }
     rustix::process::umask(umask);
@@ -92,6 +93,11 @@ fn catch_up_site(site: &StandbyApp<'_>, say: Say<'_>) -> Result<(), String> {
         }
         Err(why) if is_promotion_wanted => {
             Err(format!("{} was not promoted for {}: {why}", site.node(), site.app))
+        }
+        // The upgrade must go on to the primary.
+        Err(why) if role.primary.as_deref().is_some_and(|primary| site.version_gap(primary).is_some()) => {
+            say(&why);
+            Ok(())
         }
         Err(why) => Err(format!("the data of {} was not copied: {why}", site.app)),
     }
@@ -141,7 +147,7 @@ fn remove_working_files() {
         for name in ["dumps", "out", "tmp"] {
             let _ = fs::remove_dir_all(app.join(name));
         }
-        for name in ["record.json", "served.json"] {
+        for name in ["record.json", "served.json", "role-command.log"] {
             let _ = fs::remove_file(app.join(name));
         }
         let _ = fs::remove_dir(app.join("saved"));

@@ -1,4 +1,4 @@
-//! What a server tells a standby about one entry of `copy`. Version 0.9 has only the first five fields.
+//! What a server tells a standby about one entry of `copy`.
 //!
 //! An *entry* is one folder or database in the app's setting `copy`. The standby compares this description with that of the
 //! last copy, to see whether there is anything to fetch, and whether the data has shrunk or was created anew.
@@ -41,6 +41,12 @@ pub struct DataState {
     pub volumes: Vec<Volume>,
     /// The symbolic links in a folder that lead to something that is not copied.
     pub outward_links: Vec<OutwardLink>,
+    /// The room that a folder's files take, without their holes and further hard links.
+    pub disk_bytes: u64,
+    /// The digest of a folder's listing.
+    pub listing: String,
+    /// The SQLite databases that were found in a folder, by their paths within it.
+    pub databases: Vec<String>,
 }
 
 /// Who may use a folder or a SQLite file.

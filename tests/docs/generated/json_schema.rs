@@ -128,7 +128,7 @@ fn together(object: &Object) -> Members {
                 "then",
                 json!({ "properties": { "publish_max": { "const": 1 }, "prefer": { "minItems": 1 } }, "required": ["prefer"] }),
             ),
-            ("else", json!({ "properties": { "copy": { "maxItems": 0 } } })),
+            ("else", json!({ "properties": { "copy": { "maxItems": 0 }, "role_command": false } })),
         ]),
         ObjectKind::Check => {
             let each =

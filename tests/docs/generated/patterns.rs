@@ -24,7 +24,7 @@ pub fn of(format: Format) -> String {
         Format::HttpUrl => url(),
         Format::HttpsUrl => https_url() + r"|^https://\S*\{(?:site|host)\}\S*$",
         Format::Data => {
-            r"^(sqlite:|age:)?/[^\u0000-\u001f\u007f-\u009f]*$|^(mariadb|postgresql):[A-Za-z0-9_][A-Za-z0-9_-]{0,49}$".into()
+            r"^(sqlite:|age:)?/[^\u0000-\u001f\u007f-\u009f]*$|^except:[^\u0000-\u001f\u007f-\u009f]+$|^(mariadb|mysql|postgresql):[A-Za-z0-9_][A-Za-z0-9_-]{0,49}(@[A-Za-z0-9_.][A-Za-z0-9_.-]*)?$".into()
         }
         Format::PathOrUrl => format!(r"^/[^\u0000-\u001f\u007f-\u009f]*$|{}|{}", url(), of(Format::HttpsUrl)),
         Format::Ip => ip(),

@@ -283,8 +283,18 @@ pub fn make_standby(stage: &Stage) {
         }
     });
     stage.share_file();
+    // As the manual says, a server leaves DNS before copies overwrite its data.
+    let par1 = stage.at("par1");
+    let has_copy = stage.at("desk").try_run(r#"grep -q '"copy"' ~/picored.json"#);
+    if has_copy {
+        par1.run("picored maint on");
+        stage.wait_for_dns(&[FRA1]);
+    }
     stage.install(stage.at("fra1"));
-    assert!(stage.install(stage.at("par1")).contains("The standby par1 refuses writes."));
+    assert!(stage.install(par1).contains("The standby par1 refuses writes."));
+    if has_copy {
+        par1.run("picored maint off");
+    }
     stage.wait_for_dns(&[FRA1]);
 }
 

@@ -133,7 +133,8 @@ fn wordpress_with_mariadb_under_compose() {
     let content = "/var/lib/docker/volumes/site_wordpress/_data/wp-content";
     let copied = proposed_data(stage.at("fra1"));
     assert!(
-        copied == [content, "mariadb:wp@site-db-1"] && copied.iter().all(|entry| PAGE.contains(entry)),
+        copied == [content.trim_end_matches("/wp-content"), "mariadb:wp@site-db-1"]
+            && copied.iter().all(|entry| PAGE.contains(entry)),
         "{copied:?}"
     );
     site::edit(stage.at("desk"), |file| file["apps"]["web"]["copy"] = json!(copied));

@@ -27,7 +27,7 @@ fn with_50_mb_and_a_write_a_minute_a_month_takes_less_than_20_gb() {
 
 #[test]
 #[ignore = "scripts/dev/copy-costs"]
-fn table() {
+fn table_of_copy_costs() {
     for (app, name) in
         [(App::Sqlite, "SQLite"), (App::WordPress, "MariaDB and wp-content"), (App::PostgreSql, "PostgreSQL")]
     {
@@ -46,6 +46,54 @@ fn table() {
             );
         }
     }
+}
+
+/// `COPIES=100` makes it shorter.
+#[test]
+#[ignore = "make test-long"]
+fn many_copies_of_a_busy_site_leave_the_standbys_database_small() {
+    let copies = std::env::var("COPIES").map_or(1_000, |text| text.parse().expect("a number"));
+    std::thread::scope(|scope| {
+        for app in [App::MariaDb, App::PostgreSql] {
+            scope.spawn(move || copy_a_busy_site(app, copies));
+        }
+    });
+}
+
+/// MariaDB has a full-text index. PostgreSQL has a reader on the standby that keeps its snapshot for ten minutes.
+fn copy_a_busy_site(app: App, copies: u32) {
+    let Some(stage) = Stage::pair(app) else { return };
+    let [fra1, par1] = ["fra1", "par1"].map(|name| stage.at(name));
+    let (schema, size) = if app == App::MariaDb {
+        (
+            "CREATE TABLE posts (id INT PRIMARY KEY, views INT, words TEXT, FULLTEXT (words)) SELECT seq id, 0 views, CONCAT_WS(' ', MD5(seq), SHA1(seq)) words FROM seq_1_to_500;
+             CREATE TABLE visits (id INT PRIMARY KEY, views INT, words TEXT) SELECT seq id, 0 views, REPEAT(MD5(seq), 20) words FROM seq_1_to_3000;",
+            "du -sB1 /srv/db/site /srv/db/ibdata1 | awk '{ sum += $1 } END { print sum }'",
+        )
+    } else {
+        (
+            "CREATE TABLE posts AS SELECT id, 0 AS views, repeat(md5(id::text), 20) AS words FROM generate_series(1, 3000) id;
+             ALTER TABLE posts ADD PRIMARY KEY (id); CREATE TABLE visits AS TABLE posts;",
+            "cd /; su postgres -c \"psql -Atc \\\"SELECT pg_database_size('site')\\\"\"",
+        )
+    };
+    app.sql(fra1, schema);
+    stage.copy("par1");
+    if app == App::PostgreSql {
+        par1.run("cd /; setsid su postgres -c \"psql site -c 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_sleep(600)'\" >/dev/null 2>&1 &");
+    }
+
+    for copy in 0..copies {
+        let id = copy % 500 + 1;
+        app.sql(fra1, &format!("UPDATE posts SET views = views + 1 WHERE id = {id}; UPDATE visits SET views = views + 1 WHERE id = {id};"));
+        stage.copy("par1");
+    }
+    let [primary, standby] = [fra1, par1].map(|server| number(server, size) / 1e6);
+    println!(
+        "{}: after {copies} copies, the primary has {primary:.1} MB and the standby {standby:.1} MB",
+        app.driver()
+    );
+    assert!(standby <= 2.0 * primary);
 }
 
 /// Plays seven days with one copy each, and returns the size of the store.

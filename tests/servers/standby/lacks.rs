@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::stage::{App, FRA1, PAR1, Stage};
-use crate::machines::Net;
+use crate::machines::{Net, wait_for};
 use crate::site;
 
 const NEWER_POSTGRESQL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/newest");
@@ -178,8 +178,10 @@ fn another_version_of_postgresql_is_a_warning_and_is_copied_in_both_directions()
                          {bin}/createuser www-data; {bin}/createdb -O www-data site'"
     ));
     drop(pause);
-    assert_lacks(&stage, "install the same version on both");
+    par1.code("picored copy");
     stage.restart_application("par1");
+    wait_for("the application's check", || (par1.code("picored status").0 == 1).then_some(()));
+    assert_lacks(&stage, "install the same version on both");
     assert_eq!(stage.stored("par1"), entries);
 
     assert!(!par1.try_run("picored promote web"));
@@ -190,7 +192,11 @@ fn another_version_of_postgresql_is_a_warning_and_is_copied_in_both_directions()
     );
     entries.extend(stage.write(PAR1, 1));
     stage.wait_for_mail("par1 has PostgreSQL 1");
-    fra1.code("picored copy");
-    assert_eq!(stage.stored("fra1"), entries);
+    // fra1 may not have heard of the promotion yet.
+    let said = wait_for("a copy from par1", || {
+        let (_, said) = fra1.code("picored copy");
+        said.contains("install the same version").then_some(said)
+    });
+    assert_eq!(stage.stored("fra1"), entries, "{said}");
     assert_eq!(App::PostgreSql.sql(fra1, "SELECT COUNT(*) FROM pg_largeobject_metadata;"), "2\n");
 }

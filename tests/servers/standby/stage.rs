@@ -123,8 +123,14 @@ impl App {
         server.run(&match self {
             Self::Sqlite => "sqlite3 -bail -cmd '.timeout 30000' /srv/data/site.db </tmp/sql".into(),
             Self::WordPress => "mariadb -N wp </tmp/sql".into(),
-            Self::MariaDb => "mariadb -N --default-character-set=utf8mb4 --comments site </tmp/sql".into(),
-            Self::MySql => "mysql -N --default-character-set=utf8mb4 --comments site </tmp/sql".into(),
+            Self::MariaDb => {
+                "mariadb -N --skip-binary-as-hex --default-character-set=utf8mb4 --comments site </tmp/sql"
+                    .into()
+            }
+            Self::MySql => {
+                "mysql -N --skip-binary-as-hex --default-character-set=utf8mb4 --comments site </tmp/sql"
+                    .into()
+            }
             Self::PostgreSql => format!("{AS_SITE_USER} env -i psql -XqAt -v ON_ERROR_STOP=1 site </tmp/sql"),
         })
     }

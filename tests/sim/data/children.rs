@@ -7,6 +7,7 @@ use picored::control::Role;
 use picored::control::children::look_up::Published;
 use picored::control::copy::{CopyStep, Exported};
 use picored::safety::ranking::position::Stage;
+use picored::time::Instant;
 use serde_json::Value;
 
 use crate::engine::node::Input;
@@ -33,6 +34,8 @@ pub struct Data {
     is_replaced: bool,
     /// Set once a save has writes that the primary lacks.
     pub has_lost_writes: bool,
+    /// When the last run of the `role_command` on this standby has ended, or will end.
+    pub restarted_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy)]
@@ -88,6 +91,11 @@ impl World {
         match job {
             StandbyJob::Copy => self.nodes[index].is_copy_due = true,
             StandbyJob::Inspect => self.nodes[index].is_inspection_due = true,
+            StandbyJob::Restart => {
+                let millis = 500 + self.rng.below(20_000) as u64;
+                self.nodes[index].data.restarted_at = Some(self.now + crate::millis(millis));
+                self.later(index, millis, millis + 1, Input::Standby(job, String::new()));
+            }
             StandbyJob::LookUp => {
                 let servers = if self.hides_dns { Vec::new() } else { self.records("web") };
                 let published =

@@ -26,12 +26,20 @@ fn copied_from(primary: &str) -> Option<Backup> {
     read_only(primary).map(|backup| Backup { copy: vec!["/srv/data".into()], ..backup })
 }
 
+fn with_role_command(backup: Option<Backup>) -> Option<Backup> {
+    backup.map(|backup| Backup { role_command: Some("restart".into()), ..backup })
+}
+
 /// Starts a cluster in which n1 is the primary, and lets it run for five minutes.
 fn cluster(seed: u64, nodes: usize) -> World {
+    cluster_with(seed, nodes, copied_from("n1"))
+}
+
+fn cluster_with(seed: u64, nodes: usize, backup: Option<Backup>) -> World {
     let mut world = World::new(seed).nodes(nodes).with(|settings| {
         *settings = readme::settings(false);
         settings.hands_over = true;
-        settings.backup = copied_from("n1");
+        settings.backup = backup;
     });
     world.start_all();
     world.live_for(mins(5));
@@ -65,7 +73,9 @@ impl World {
     }
 
     fn prefer(&mut self, on: &str, primary: &str) {
-        reload(self, on, |settings| settings.backup = copied_from(primary));
+        let role_command = self.settings.backup.as_ref().and_then(|backup| backup.role_command.clone());
+        let backup = copied_from(primary).map(|backup| Backup { role_command, ..backup });
+        reload(self, on, |settings| settings.backup = backup);
     }
 
     fn snapshot(&self, name: &str) -> Snapshot {
@@ -123,6 +133,29 @@ fn a_plain_reboot_needs_nobody_and_the_alert_has_the_age_of_the_copy() {
 }
 
 #[test]
+fn a_standby_restarts_its_application_before_it_is_published_and_the_alert_names_the_promotion() {
+    for_seeds(8, |seed| {
+        let mut world = cluster_with(seed, 2 + seed as usize % 2, with_role_command(copied_from("n1")));
+        assert_eq!(world.node("n2").data.restarted_at, None);
+
+        world.crash("n1", Down::Machine);
+        let began = world.now;
+        while world.records("web").iter().any(|name| &**name == "n1") {
+            world.live_for(secs(1));
+            assert!(world.now.since(began) < mins(2), "{}", world.blame("no standby takes over"));
+        }
+        let standby = world.records("web")[0].clone();
+        assert!(world.node(&standby).data.restarted_at.is_some_and(|at| at <= world.now));
+
+        world.live_for(mins(5));
+        assert_eq!(
+            world.mails_with(&format!("run `picored promote web` on {standby}, which loses up to")),
+            1
+        );
+    });
+}
+
+#[test]
 fn a_restored_or_reinstalled_primary_waits_for_either_command() {
     for_seeds(8, |seed| {
         let mut world = cluster(seed, 2);
@@ -140,7 +173,7 @@ fn a_restored_or_reinstalled_primary_waits_for_either_command() {
         let last_write = world.last_write;
         world.live_for(mins(30));
         assert!(world.records("web") == ["n2"] && world.last_write == last_write);
-        assert_eq!(world.mails_with("run `picored promote web` on n2"), 1);
+        assert_eq!(world.mails_with("the newer data, run `picored promote web` on n2"), 1);
         assert!(world.promote(0, false).is_err());
 
         let (kept, other) = if seed % 4 < 2 { (1, 0) } else { (0, 1) };
@@ -161,7 +194,7 @@ fn an_empty_primary_waits_for_its_volume_or_a_promotion() {
         world.start("n1");
         world.live_for(mins(30));
         assert!(world.records("web") != ["n1"] && world.node("n1").data.writes.is_empty());
-        assert_eq!(world.mails_with("run `picored promote web` on n"), 1);
+        assert_eq!(world.mails_with("the newer data, run `picored promote web` on n"), 1);
 
         if seed % 8 < 4 {
             world.node_mut("n1").data.mount();
@@ -205,7 +238,7 @@ fn a_reinstalled_server_with_the_old_file_stays_a_standby() {
         world.reinstall("n1");
         world.live_for(mins(10));
         assert!(world.writes_go_to("n2") && world.node("n1").data.writes.contains(&1));
-        assert!(world.status_of("n1").contains("n2 is the primary, but the configuration here names n1"));
+        assert!(world.status_of("n1").contains("configured differently"));
     });
 }
 

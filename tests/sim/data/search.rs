@@ -4,7 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{Snapshot, cluster};
+use picored::safety::ranking::backup::Backup;
+
+use super::{Snapshot, cluster_with, copied_from, with_role_command};
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
 use crate::{mins, search, secs};
@@ -31,7 +33,16 @@ fn seeds_that_once_failed() {
 }
 
 fn play(seed: u64) {
-    let mut world = cluster(seed, 2 + seed as usize % 2);
+    play_with(seed, copied_from("n1"));
+}
+
+#[test]
+fn data_with_a_role_command() {
+    search(8, |seed| play_with(seed, with_role_command(copied_from("n1"))));
+}
+
+fn play_with(seed: u64, backup: Option<Backup>) {
+    let mut world = cluster_with(seed, 2 + seed as usize % 2, backup);
     world.hides_dns = seed.is_multiple_of(5);
     let (mut story, loses_disks) = (Story::default(), !seed.is_multiple_of(3));
 

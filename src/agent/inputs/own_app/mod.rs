@@ -12,7 +12,7 @@ use core::net::IpAddr;
 use crate::agent::AppConfig;
 use crate::agent::history::app_history::AppHistory;
 use crate::agent::inputs::observations::Observer;
-use crate::agent::inputs::own_copy::OwnDataCopy;
+use crate::agent::inputs::own_copy::{OwnDataCopy, Service};
 use crate::agent::inputs::own_hand_over::{OwnHandOver, OwnStandby};
 use crate::agent::inputs::vacancy::VacancyAlarm;
 use crate::agent::logging::decisions::Logged;
@@ -76,6 +76,7 @@ pub struct OwnApp {
     pub standby: OwnStandby,
     /// The alarm that no server is the primary.
     pub vacancy: VacancyAlarm,
+    pub service: Service,
 
     // Reports.
     /// The result of the last test of the hand-over.
@@ -135,6 +136,7 @@ impl OwnApp {
             role: OwnRole::default(),
             data_copy: OwnDataCopy::default(),
             vacancy: VacancyAlarm::default(),
+            service: Service::default(),
         }
     }
 

@@ -77,7 +77,7 @@ pub(super) fn of_difference(f: &mut fmt::Formatter<'_>, difference: &SettingDiff
         HashedPart::Handler => ("handler", "program, mode or apps"),
         HashedPart::DnsNames => ("handler", "DNS_NAME, DNS_ZONE or DNS_TYPES"),
         HashedPart::Policy => {
-            ("app", "min_up, all_down, verify, hold_up, outside, publish_max, prefer or standby")
+            ("app", "min_up, all_down, verify, hold_up, outside, publish_max, prefer, standby or copy")
         }
     };
     let nodes = first_few(nodes.iter().map(ToString::to_string).collect(), ", ");

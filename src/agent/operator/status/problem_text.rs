@@ -8,6 +8,7 @@ use super::problem_details::{not_joined, of_difference, of_handler, of_override}
 use crate::agent::inputs::renewals;
 use crate::agent::logging::{event_text, site_text};
 use crate::safety::ranking::Verdict;
+use crate::safety::ranking::position::Stage;
 use crate::text::{alike, duration, visible};
 
 impl fmt::Display for Problem<'_> {
@@ -64,7 +65,10 @@ impl fmt::Display for Problem<'_> {
             }
 
             // Primaries and standbys.
-            Self::StandIn { app, standby } => write!(f, "{app}: {standby}"),
+            Self::StandIn { app, standby } => {
+                write!(f, "{app}: {standby}")?;
+                standby.promotion.iter().try_for_each(|promotion| write!(f, ". {promotion}"))
+            }
             Self::Writable { app, node } => {
                 write!(f, "{app}: the standby {node} may accept writes; run `picored doctor` there")
             }
@@ -72,6 +76,7 @@ impl fmt::Display for Problem<'_> {
             // `bar` says why the server's role forbids it to get visitors. The only other stages that are reported are
             // those of a primary that has just rebooted.
             Self::Stage { app, node, stage } => match stage.bar() {
+                Some(bar) if *stage == Stage::Restarting => write!(f, "{app}: {node} {bar}"),
                 Some(bar) => {
                     write!(f, "{app}: {node} {bar}, so it stays out of DNS; run `picored doctor` there")
                 }

@@ -149,7 +149,7 @@ impl AlertMessage<'_> {
 
     /// Adds a line about `app`. With many apps, only the first line with each `key` is shown. With few apps, only
     /// identical lines are merged.
-    fn add_line(&self, groups: &mut Vec<alike::Group>, key: &str, app: &str, line: &str) {
+    pub(super) fn add_line(&self, groups: &mut Vec<alike::Group>, key: &str, app: &str, line: &str) {
         let key = if self.world.has_many_apps() { key } else { line };
         alike::add(groups, key, &visible(app), line);
     }

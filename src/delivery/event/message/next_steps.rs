@@ -7,7 +7,8 @@
 use super::AlertMessage;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
-use crate::text::visible;
+use crate::delivery::inputs::server_status::StandIn;
+use crate::text::{alike, visible};
 use crate::view;
 
 /// The first step if DNS has not followed an event.
@@ -30,7 +31,21 @@ impl AlertMessage<'_> {
                 steps.push(visible(&step).into());
             }
         }
+        steps.extend(self.promotions());
         steps
+    }
+
+    /// The advice for the sites whose primary has died. Those that it has in common share a line.
+    fn promotions(&self) -> Vec<String> {
+        let mut groups = Vec::new();
+        for item in self.latest.iter().filter(|item| item.is_firing() && !item.event.is_planned()) {
+            for server in self.publication.servers(self.config, &item.event) {
+                if let Some(StandIn { node, promotion: Some(promotion), .. }) = server.stand_in() {
+                    self.add_line(&mut groups, node, &server.app.name, &visible(&format!("{promotion}.")));
+                }
+            }
+        }
+        groups.iter().map(alike::line).collect()
     }
 
     /// Whether DNS has not followed `event` although the message has waited for it. Only a message with `group` waits.

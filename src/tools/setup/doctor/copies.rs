@@ -11,8 +11,9 @@ use std::path::Path;
 
 use super::report::{DoctorReport, Test};
 use crate::config::Config;
-use crate::control::{CopyStepName, Request, Why};
+use crate::control::{CopyStepName, Request, Why, WhyApp};
 use crate::safety::ranking::Rank;
+use crate::safety::ranking::backup::Copying;
 use crate::tools::client::reply_to;
 use crate::tools::standby::{CopyFinding, copy_findings};
 
@@ -31,8 +32,8 @@ pub fn test(report: &mut DoctorReport, path: &Path, config: &Config, is_staged: 
     }
 }
 
-/// Checks a change of the primary in a new file while the running daemon knows no roles. That is so if it is version 0.8, or
-/// if its standbys are not read-only yet.
+/// Checks a change of the primary in a new file while the running daemon knows no roles. That is so if its standbys are
+/// not read-only yet.
 fn test_without_role(report: &mut DoctorReport, config: &Config) {
     let socket = Path::new(&*config.control);
 
@@ -57,6 +58,9 @@ fn test_without_role(report: &mut DoctorReport, config: &Config) {
         // `live` is the app as the running daemon sees it. `old` is its primary now, and `new` the one that the new
         // file names.
         let Some(live) = why.apps.first() else { continue };
+        if app.policy.copying() == Copying::Made {
+            test_other_writers(report, live, app.policy.named_primary().unwrap_or_default());
+        }
         let (Some(old), Some(new)) = (live.primary.as_deref(), app.policy.named_primary()) else { continue };
         if old == new {
             continue;
@@ -75,5 +79,20 @@ fn test_without_role(report: &mut DoctorReport, config: &Config) {
         } else {
             report.note(&format!("{new} becomes the primary of {}, in place of {old}", live.name));
         }
+    }
+}
+
+/// Refuses to begin with copies while a future standby is in DNS. It takes writes until it has the new file too, and its first copy
+/// would replace them.
+fn test_other_writers(report: &mut DoctorReport, live: &WhyApp, primary: &str) {
+    let mut others =
+        live.addresses.iter().filter(|address| !address.node.is_empty() && address.node != primary);
+    if let Some(address) = others.find(|address| address.shown.or(address.publish) == Some(true)) {
+        let (app, node) = (&live.name, &address.node);
+        report.begin(Test::Copy, app);
+        report.fail(
+            &format!("{node} is in DNS and accepts writes, which its first copy would replace"),
+            &format!("Run `picored maint on --app {app}` on {node}, and wait for the TTL. End the maintenance once all servers have the new file."),
+        );
     }
 }

@@ -69,6 +69,8 @@ pub struct InitOptions {
     pub publish_max: Option<usize>,
     /// The data that the standbys copy from the primary.
     pub copy: Vec<String>,
+    /// The command that restarts the application.
+    pub role_command: Option<String>,
     /// Whether to add the handler that closes the port while the app is down.
     pub refuse: bool,
     /// Whether each domain among the names is a site of its own.

@@ -79,5 +79,8 @@ pub fn standby_settings(options: &InitOptions) -> Result<String, String> {
         let entries = Vec::from_iter(options.copy.iter().map(|entry| quote(entry)));
         text += &format!(",\n      \"copy\": [{}]", entries.join(", "));
     }
+    if let Some(command) = &options.role_command {
+        text += &format!(",\n      \"role_command\": {}", quote(command));
+    }
     Ok(text)
 }

@@ -4,13 +4,13 @@ use core::net::SocketAddr;
 use std::net::TcpStream;
 
 use super::server::LocalServer;
-use super::terminal;
 use crate::config::{self, Config};
 use crate::control::Status;
 use crate::driver::net::advertise;
 use crate::limits::PING_TIME_MAX;
 use crate::membership::Target;
 use crate::text::{alike, typed};
+use crate::tools::host::terminal;
 
 /// Returns this server's name in `nodes`. `chosen` is the value of `--node`. `in_file` is the file's `"node"`, which is
 /// only a hint, because the file may have been copied from another server.

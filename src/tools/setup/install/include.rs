@@ -7,9 +7,9 @@
 use std::fs;
 
 use super::shell::Shell;
-use super::terminal::{self, say};
 use super::web::WebFiles;
 use crate::config::Config;
+use crate::tools::host::terminal::{self, say};
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::visit::SiteAnswers;
 use crate::tools::web::{HandOverPlan, LineRemoval, SiteEdit, WebServers};

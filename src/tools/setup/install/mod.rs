@@ -24,7 +24,6 @@ mod setup_folder;
 mod shell;
 mod sources;
 mod steps;
-mod terminal;
 mod wanted;
 mod web;
 

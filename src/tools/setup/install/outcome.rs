@@ -7,13 +7,13 @@ use core::time::Duration;
 use std::time::Instant;
 
 use super::server::LocalServer;
-use super::terminal::say;
 use crate::check::AppState;
 use crate::control::{Member, Request, Status};
 use crate::driver::os::console::{has_colour, print};
 use crate::membership::State;
 use crate::tags::Name;
 use crate::tools::commands::screen;
+use crate::tools::host::terminal::say;
 use crate::tools::setup::daemon::{self, retry};
 use crate::tools::setup::facts::is_running;
 use crate::tools::setup::plan::members::Former;

@@ -3,11 +3,11 @@
 //! The operator installs on one server after another, so some may not have joined yet, or may still run with an older file.
 //! `install` uses these lists to say where to go on.
 
-use super::terminal::say;
 use super::wanted;
 use crate::config::Config;
 use crate::control::Member;
 use crate::tags::Name;
+use crate::tools::host::terminal::say;
 use crate::tools::setup::daemon;
 use crate::tools::setup::facts::{is_running, is_unlisted};
 

@@ -3,13 +3,14 @@
 
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use super::identity;
 use super::server::LocalServer;
-use super::{identity, terminal};
 use crate::config::{Config, address};
 use crate::driver::net::advertise;
 use crate::encoding::hash::Fnv;
 use crate::encoding::json;
 use crate::text::alike;
+use crate::tools::host::terminal;
 use crate::tools::setup::facts::is_unlisted;
 use crate::tools::setup::init::nodes;
 use crate::tools::setup::plan::json_edit::{member, with_member, without_member};

@@ -5,8 +5,8 @@
 use core::net::SocketAddr;
 
 use super::server::{INSTALLED, LocalServer};
-use super::terminal::say;
 use crate::encoding::json;
+use crate::tools::host::terminal::say;
 use crate::tools::setup::daemon;
 use crate::tools::setup::doctor::{DoctorFinding, DoctorVerdict, Test};
 use crate::tools::setup::facts::{UNPACKED, is_running};

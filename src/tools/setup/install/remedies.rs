@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use super::terminal::{self, ask, ask_secret, say};
 use crate::check::attempt::{HttpTarget, Outcome, Target};
 use crate::driver::blocking;
 use crate::encoding::json;
 use crate::tools::host::page::Page;
+use crate::tools::host::terminal::{self, ask, ask_secret, say};
 use crate::tools::visit::TIMEOUT;
 use crate::wire::base64;
 

@@ -5,8 +5,8 @@ use super::remains::Remains;
 use super::server::LocalServer;
 use super::shell::Shell;
 use super::sources::Sources;
-use super::terminal::{self, say};
 use super::{include, setup_folder};
+use crate::tools::host::terminal::{self, say};
 use crate::tools::setup::daemon;
 use crate::tools::web::{LineRemoval, WebServers};
 

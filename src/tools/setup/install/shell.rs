@@ -14,9 +14,9 @@ use rustix::fs::OFlags;
 use rustix::process::{Pid, Signal, kill_process_group};
 use signal_hook_mio::v1_0::Signals;
 
-use super::terminal;
 use crate::driver::disk::files;
 use crate::driver::os::console::complain;
+use crate::tools::host::terminal;
 
 /// The exit code after a signal. A shell reports SIGINT with the same code.
 const INTERRUPTED: i32 = 130;

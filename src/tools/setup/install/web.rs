@@ -4,10 +4,10 @@ use core::time::Duration;
 use std::time::Instant;
 
 use super::shell::{Shell, command_line};
-use super::terminal::{self, say};
 use crate::config::Config;
 use crate::encoding::json;
 use crate::tools::host::file::Files;
+use crate::tools::host::terminal::{self, say};
 use crate::tools::roster;
 use crate::tools::setup::daemon;
 use crate::tools::setup::facts::CONFIG;

@@ -1,8 +1,9 @@
 //! What the loads so far have put into a standby's database. With it, the next load changes only what differs.
 //!
 //! A *load* makes the database equal to a dump from the *source*, the server that gives the copy. The dump has a *piece* with
-//! the rows of each table. For each table we note two values: the digest of the piece that was loaded, and a *fingerprint* of
-//! the table here just after that. The first changes when the source writes, and the second when anything here does.
+//! the rows of each table. For each table that was proved equal we note two values: the identity of the piece that was loaded,
+//! and a *fingerprint* of the table here just after that. The first changes when the source writes, and the second when
+//! anything here does.
 //!
 //! The fingerprint also keeps the notes safe if a load is killed before it updates them. Each table that the killed
 //! load has changed no longer has the noted fingerprint, and so is loaded again.
@@ -30,6 +31,10 @@ pub struct Applied {
     rewordings: BTreeMap<String, String>,
     /// For each right that the source has granted, the statement that takes it back.
     revocations: BTreeSet<String>,
+    /// For each of the source's accounts, a digest of its password there.
+    passwords: BTreeMap<String, String>,
+    /// If the database has scheduled jobs: whether the source's scheduler runs.
+    pub scheduler: Option<bool>,
 }
 
 /// The digests of a table or a schema after a load: on the source, and here. If either has changed, it is loaded again.
@@ -57,7 +62,7 @@ impl Applied {
     /// Whether the table here has exactly the rows of this piece. `own` has the tables' current fingerprints.
     pub fn has(&self, piece: &Piece, own: &Fingerprints) -> bool {
         let Some(outcome) = self.pieces.get(&piece.name) else { return false };
-        outcome.source == piece.digest && own.get(&piece.name) == Some(&outcome.own)
+        outcome.source == piece.identity() && own.get(&piece.name) == Some(&outcome.own)
     }
 
     /// Notes that the tables in `fingerprints` have just been loaded from the dump. The dump's other tables keep their
@@ -66,13 +71,18 @@ impl Applied {
         let mut earlier = core::mem::take(&mut self.pieces);
         for piece in dump.index.data() {
             let outcome = match fingerprints.remove(&piece.name) {
-                Some(own) => Some(LoadedDigests { source: piece.digest.clone(), own }),
+                Some(own) => Some(LoadedDigests { source: piece.identity().into(), own }),
                 None => earlier.remove(&piece.name),
             };
             if let Some(outcome) = outcome {
                 self.pieces.insert(piece.name.clone(), outcome);
             }
         }
+    }
+
+    /// Whether anything here has written to a table since its load. `own` has the tables' current fingerprints.
+    pub fn has_own_writes(&self, own: &Fingerprints) -> bool {
+        self.pieces.iter().any(|(name, outcome)| own.get(name) != Some(&outcome.own))
     }
 
     /// Whether neither the source's schema nor this server's has changed since a load last applied it completely.
@@ -112,6 +122,15 @@ impl Applied {
         let due = self.revocations.difference(&revocations).cloned().collect();
         self.revocations = revocations;
         due
+    }
+
+    /// Whether an earlier load has seen another password for this account of the source.
+    pub fn has_other_password(&self, account: &str, password: &str) -> bool {
+        self.passwords.get(account).is_some_and(|known| *known != crypto::digest(password))
+    }
+
+    pub fn note_password(&mut self, account: &str, password: &str) {
+        self.passwords.insert(account.into(), crypto::digest(password));
     }
 }
 

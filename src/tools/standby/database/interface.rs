@@ -29,12 +29,11 @@ pub trait Database: Sync {
     /// Dumps the database as it is at one moment.
     fn export(&self, dump: &mut DumpWriter<'_>) -> Result<(), String>;
 
-    /// Makes a dump with pieces from a source that runs picored 0.9. That version sends the whole database as one file,
-    /// which is in the dump's folder already.
+    /// Splits a dump of the stored format 1 into pieces. It is one file, which is in the dump's folder already.
     fn convert(&self, dump: &mut DumpWriter<'_>) -> Result<(), String>;
 
-    /// Writes a dump as one file. `reader` says who will load it.
-    fn write_whole(&self, dump: &Dump, reader: WholeReader, out: &mut dyn Write) -> io::Result<()>;
+    /// Writes a dump as one file, which the operator can load with the database's own client.
+    fn write_whole(&self, dump: &Dump, out: &mut dyn Write) -> io::Result<()>;
 
     /// The shell commands with which an operator can look at saved data. They load `file`, a compressed output of
     /// [`Self::write_whole`], into a separate database named [`RESCUE`].
@@ -43,17 +42,37 @@ pub trait Database: Sync {
     /// The *fingerprint* of each table here: a short text that changes whenever its rows do.
     fn fingerprints(&self) -> Result<Fingerprints, String>;
 
-    /// Makes the database equal to the dump. Visitors see either the old data or the new.
+    /// The tables that have rows in the `later` dump, and other rows than in the `earlier` one.
+    fn changed_tables(&self, earlier: &Dump, later: &Dump) -> Vec<String> {
+        later.index.changed_since(&earlier.index).map(|piece| piece.name.clone()).collect()
+    }
+
+    /// Makes the database equal to the dump, and reads the result back. Visitors see either the old data or the new.
     fn load(&self, load: Load<'_>) -> Result<LoadReport, String>;
+
+    /// Lets the database's scheduled jobs run on this new primary. A load stops them.
+    fn start_jobs(&self, _starts_scheduler: bool) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Stops the database's scheduled jobs on a primary that resigns.
+    fn stop_jobs(&self) -> Result<(), String> {
+        Ok(())
+    }
 }
 
-/// Who loads a dump that is one file.
-#[derive(Clone, Copy, PartialEq)]
-pub enum WholeReader {
-    /// The operator, with the database's own client.
-    Client,
-    /// A standby of version 0.9, which loads the file inside a transaction.
-    Version0_9,
+/// The tables whose rows are not copied, as `copy` names them after `except:`. Each kind of database makes an exception for a
+/// table that a foreign key points to, because the key would be violated without its rows.
+#[derive(Clone, Default)]
+pub struct OmittedTables(pub Vec<String>);
+
+impl OmittedTables {
+    /// Whether a table of this unquoted name is among them. A `*` at the end of a name stands for any rest.
+    pub fn has(&self, table: &str) -> bool {
+        self.0
+            .iter()
+            .any(|name| name.strip_suffix('*').map_or(name == table, |start| table.starts_with(start)))
+    }
 }
 
 /// The arguments of [`Database::load`].
@@ -72,9 +91,13 @@ pub struct Load<'a> {
 pub struct LoadReport {
     /// Whether the load has changed the database.
     pub has_changed: bool,
+    /// The tables that differ from the source's after the load, each with the reason if that is known.
+    pub differences: Vec<String>,
     /// What this server would be missing if it became the primary, such as an account. Each text includes its remedy.
     pub lacks: Vec<String>,
 }
 
+/// The most tables that one load leaves as they are, because the database refuses their rows. Each costs another attempt.
+pub const HELD_BACK_MAX: usize = 8;
 /// The name of the database that [`Database::rescue_commands`] create.
 pub const RESCUE: &str = "rescued";

@@ -8,8 +8,8 @@ mod space;
 pub use resolve::{resolve, roots_ssh_folder};
 pub use space::{MakeRoom, Space, require_room, size};
 
-use std::fs::{self, Metadata};
-use std::io;
+use std::fs::{self, File, Metadata};
+use std::io::{self, BufRead, BufReader, Read};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
@@ -76,7 +76,7 @@ pub fn children(folder: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Visits a folder and all that is in it except the `excluded` paths, in a fixed order and without following links. A
+/// Visits a folder and all that is in it except the `excluded` paths, in the order of the paths and without following links. A
 /// file that is deleted during the walk is skipped.
 pub fn walk(
     root: &Path,
@@ -98,8 +98,28 @@ pub fn walk(
         let mut children = Vec::from_iter(
             entries.flatten().map(|entry| entry.path()).filter(|child| !excluded.contains(child)),
         );
-        children.sort_unstable();
+        children.sort_unstable_by(|one, other| other.as_os_str().cmp(one.as_os_str()));
         pending.append(&mut children);
     }
     Ok(())
+}
+
+/// Whether the rest of `file` begins with the whole rest of `start`.
+pub fn begins_with(mut file: File, start: File) -> io::Result<bool> {
+    let (mut start, mut other) = (BufReader::with_capacity(64 << 10, start), Vec::new());
+    loop {
+        let part = start.fill_buf()?;
+        if part.is_empty() {
+            return Ok(true);
+        }
+        other.resize(part.len(), 0);
+        match file.read_exact(&mut other) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(false),
+            read => read?,
+        }
+        if other != part {
+            return Ok(false);
+        }
+        start.consume(other.len());
+    }
 }

@@ -44,8 +44,10 @@ pub struct Context<'a> {
 
 /// One entry of `copy`.
 pub struct CopyPart<'a> {
-    /// The entry's index in `copy`, by which the source is asked for it.
+    /// The entry's index in the manifest, by which the source is asked for it.
     pub position: usize,
+    /// Set for a SQLite database that the source has found in a folder.
+    pub is_found: bool,
     pub entry: &'a str,
     /// The source's description of the entry's data.
     pub source: &'a DataState,
@@ -83,11 +85,9 @@ impl<'a> Context<'a> {
             .parts
             .get(entry)
             .map(|loaded| DataVersion { term: loaded.term, serial: loaded.serial });
-        // In two cases we cannot tell which of our writes the source lacks, so the save must never expire. One is a
-        // source with picored 0.9, which cannot say what it had copied. The other is the first copy, because the data
-        // that was here before has never been on any primary.
+        // The data from before the first copy has never been on any primary, so its save must never expire.
         let is_first_copy = loaded.is_none() && !self.has_new_primary;
-        if self.is_source_0_9() || is_first_copy {
+        if is_first_copy {
             return Ok(Turnover { kind: SaveKind::Lasting, inherited: None });
         }
 
@@ -123,9 +123,18 @@ impl<'a> Context<'a> {
         self.note(entry, Loaded { digest: String::new(), ..loaded })
     }
 
-    /// Whether the source runs version 0.9, which sends each dump as one file and knows fewer requests.
-    pub fn is_source_0_9(&self) -> bool {
-        !self.manifest.has_pieces
+    /// The name of the save for what this standby has written while it served. `None` if it has not served. All copies of that
+    /// time share one save, so that they cause one alert.
+    pub fn save_for_own_writes(&mut self) -> Option<String> {
+        let name = self.store.name(SaveKind::LastState);
+        let first = self.record.service.as_mut()?.save.get_or_insert_with(|| name.clone());
+        Some(if *first == name { name } else { format!("{first}/{}", self.store.name(SaveKind::Lasting)) })
+    }
+
+    /// Whether the source has just found this database in a folder, from which earlier copies have brought it as a file.
+    pub fn was_ordinary_file(&self, part: &CopyPart<'_>) -> bool {
+        let is_first_copy = self.site.parts().iter().any(|(entry, _)| self.new_entries.contains(entry));
+        part.is_found && self.new_entries.contains(&part.entry) && !is_first_copy && !self.has_new_primary
     }
 
     /// The serial to record for this copy. Only the primary numbers copies, so after a copy from another standby the

@@ -109,5 +109,6 @@ fn estimate_deleted_bytes(loaded: &Loaded, own: &DataState, source: &DataState) 
         // After an interrupted copy, a renamed file may be here under both names, which would look like a deletion.
         return 0;
     }
+    // The holes in a file count, because rsync fills them if the store is on another file system.
     own.bytes.saturating_sub(source.bytes)
 }

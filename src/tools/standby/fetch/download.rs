@@ -9,27 +9,19 @@ use std::path::Path;
 
 use super::context::{Context, CopyPart};
 use crate::tools::host::program;
-use crate::tools::standby::database::dump::{self, Dump, INDEX, WHOLE};
-use crate::tools::standby::database::{self, Database};
+use crate::tools::standby::database::dump::{self, Dump, INDEX};
 use crate::tools::standby::disk;
+use crate::tools::standby::folder::listing::LISTING;
+use crate::tools::standby::protocol::Place;
 
 /// Fetches one database's dump into the empty `folder`, from the *source*, the server that gives the copy. `part` says
 /// which database it is. `basis` is the dump that this server already has.
 pub fn run(
     context: &Context<'_>,
     part: &CopyPart<'_>,
-    database: &dyn Database,
     basis: Option<&Dump>,
     folder: &Path,
 ) -> Result<Dump, String> {
-    // A source with picored 0.9 sends the whole database as one file, named `WHOLE`. It is split into pieces here.
-    if context.is_source_0_9() {
-        link(&context.site.dump_folder(part.entry).join(WHOLE), folder);
-        context.store.make_room(folder, part.source.bytes)?;
-        fetch_files(context, part, &[WHOLE.into()], folder)?;
-        return database::convert(database, folder, &context.make_room());
-    }
-
     // Start with hard links to the old dump, and fetch the new index. rsync replaces a file by renaming, so the old
     // dump is not changed. Then delete the pieces that the new index no longer lists.
     for path in basis.iter().flat_map(|basis| disk::children(&basis.folder)) {
@@ -59,8 +51,22 @@ pub fn run(
     Ok(dump)
 }
 
+/// Fetches a folder's listing, which has this digest, into `folder`. An earlier one there saves most of the transfer.
+pub fn listing(
+    context: &Context<'_>,
+    part: &CopyPart<'_>,
+    digest: &str,
+    folder: &Path,
+) -> Result<(), String> {
+    if dump::digest_of(&folder.join(LISTING)).is_ok_and(|known| known == digest) {
+        return Ok(());
+    }
+    fetch_files(context, part, &[LISTING.into()], folder)?;
+    verify(part, &folder.join(LISTING), digest)
+}
+
 /// Makes a hard link to `file` in `folder`, so that rsync has an old version to compare with.
-fn link(file: &Path, folder: &Path) {
+pub fn link(file: &Path, folder: &Path) {
     // If this fails, rsync only has to send more.
     let _ = fs::hard_link(file, folder.join(file.file_name().unwrap_or_default()));
 }
@@ -76,7 +82,7 @@ fn fetch_files(
     let list_path = context.link.scratch().join("wanted");
     fs::write(&list_path, list).map_err(disk::error(&list_path))?;
 
-    let mut rsync = context.link.rsync(part.position);
+    let mut rsync = context.link.rsync(Place::Export(part.position));
     // Transfer only the listed files, and do so even if their size and time look unchanged.
     rsync.args(["--recursive", "--ignore-times", "--include-from"]).arg(list_path).arg("--exclude=*");
     program::run(rsync.arg("--temp-dir").arg(context.link.scratch()).arg(folder.join(""))).map(drop)

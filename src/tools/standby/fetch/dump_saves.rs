@@ -5,26 +5,25 @@
 //!
 //! - after a *doubtful* change: a table was emptied, dropped or created anew, which may be an accident;
 //! - if the primary has rebooted, or its database has gone back in time, or the copy is forced or comes from another standby;
-//! - if the data here is no earlier copy from this primary, for example because this server was the primary.
+//! - if the data here is no earlier copy from this primary, for example because this server was the primary;
+//! - if this standby has written to it while it served.
 
 use super::context::{Context, CopyOccasion};
 use crate::tools::standby::database::Database;
 use crate::tools::standby::database::dump::{Dump, WHOLE};
 use crate::tools::standby::record::{Doubt, Loaded};
 use crate::tools::standby::rules::{self, Direction};
-use crate::tools::standby::store::SaveKind;
+use crate::tools::standby::store::{NAMED_MAX, OWN_WRITES, SaveKind};
 
 const DAY_SECS: u64 = 86_400;
 /// The most extra saves a day for doubtful changes of one table. Without a limit, a site that empties a table every
 /// minute would fill the disk.
 const DOUBTFUL_SAVES_MAX: usize = 3;
-/// The most tables that are named in the notice that tells the operator about lost writes.
-const NAMED_TABLES_MAX: usize = 20;
 
 /// The decision to save a dump.
 pub struct DueSave {
-    /// The kind of save, which decides how long it is kept.
-    kind: SaveKind,
+    /// The name of the save, which decides how long it is kept.
+    name: String,
     /// Which writes the primary lacks, as a sentence. `None` if it lacks none.
     lost_writes: Option<String>,
 }
@@ -40,11 +39,11 @@ pub fn for_earlier_copy(
         let server = &context.link.server;
         let text =
             format!("The database on {server} has gone back in time. This is its last state before that.");
-        return Some(DueSave { kind: SaveKind::LastState, lost_writes: Some(text) });
+        return Some(DueSave { name: context.store.name(SaveKind::LastState), lost_writes: Some(text) });
     }
     // This is so if the copy is forced, or comes from another standby.
     if let Some(kind) = context.exceptional_save() {
-        return Some(DueSave { kind, lost_writes: None });
+        return Some(DueSave { name: context.store.name(kind), lost_writes: None });
     }
 
     let now = context.store.unix_secs();
@@ -56,7 +55,7 @@ pub fn for_earlier_copy(
     let is_due = is_first_of_day || is_doubtful || has_rebooted;
     // The operator can turn ordinary saves off, with a `copy_retention` of 0.
     if is_due && context.store.has_retention() {
-        Some(DueSave { kind: SaveKind::Ordinary, lost_writes: None })
+        Some(DueSave { name: context.store.name(SaveKind::Ordinary), lost_writes: None })
     } else {
         None
     }
@@ -91,17 +90,30 @@ pub fn for_unrelated_data(context: &Context<'_>, entry: &str, own: &Dump) -> Res
         Some(inherited) => rules::tables_with_later_writes(&own.index, inherited),
         None => Vec::new(),
     };
+    let name = context.store.name(turnover.kind);
     if tables.is_empty() {
-        return Ok(DueSave { kind: turnover.kind, lost_writes: None });
+        return Ok(DueSave { name, lost_writes: None });
     }
+    let text = format!(
+        "It has changed here after the last copy that {} got.{}",
+        context.link.server,
+        look_at(&tables)
+    );
+    Ok(DueSave { name, lost_writes: Some(text) })
+}
 
-    let mut text = format!("It has changed here after the last copy that {} got.", context.link.server);
-    // SQLite's dump is a single file named `WHOLE`, so there are no tables to name.
-    if tables != [WHOLE] {
-        let named = &tables[..tables.len().min(NAMED_TABLES_MAX)];
-        text += &format!(" Look at these tables:\n{}", named.join(", "));
+/// The save for the tables that this standby has written to while it served.
+pub fn for_own_writes(name: String, tables: &[String]) -> DueSave {
+    let tables = Vec::from_iter(tables.iter().map(String::as_str));
+    DueSave { name, lost_writes: Some(format!("{OWN_WRITES}{}", look_at(&tables))) }
+}
+
+fn look_at(tables: &[&str]) -> String {
+    // SQLite's dump is a single file named `WHOLE`, so there may be no tables to name.
+    if tables == [WHOLE] {
+        return String::new();
     }
-    Ok(DueSave { kind: turnover.kind, lost_writes: Some(text) })
+    format!(" Look at these tables:\n{}", tables[..tables.len().min(NAMED_MAX)].join(", "))
 }
 
 impl DueSave {
@@ -114,13 +126,12 @@ impl DueSave {
         database: &dyn Database,
         dump: &Dump,
     ) -> Result<(), String> {
-        let name = context.store.name(self.kind);
-        let path = context.store.add_dump(&name, entry, database, dump)?;
+        let path = context.store.add_dump(&self.name, entry, database, dump)?;
 
         let Some(lost_writes) = &self.lost_writes else { return Ok(()) };
         let commands = database.rescue_commands(&format!("'{}'", path.display()));
         let notice =
             format!("{entry}\n{lost_writes}\nTo read it, load it into a database of its own:\n\n{commands}");
-        context.store.add_notice(&name, &notice)
+        context.store.add_notice(&self.name, &notice)
     }
 }

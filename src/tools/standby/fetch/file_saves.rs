@@ -5,31 +5,35 @@
 //! recorded, so that an interrupted copy goes on with the same one. A save with *lost writes*, which are changes that the primary
 //! lacks, gets a notice for the operator and does not expire.
 
+use std::path::PathBuf;
+
 use super::context::{Context, CopyOccasion, CopyPart};
 use crate::tools::standby::folder::receive::FolderTransfer;
+use crate::tools::standby::protocol::Place;
 use crate::tools::standby::record::{Loaded, PendingSave};
 use crate::tools::standby::site::file_name;
 use crate::tools::standby::state::DataState;
-use crate::tools::standby::store::SaveKind;
+use crate::tools::standby::store::{NAMED_MAX, OWN_WRITES, SaveKind};
 
 /// Runs rsync, and saves the files that it replaces. They go into the `pending` save if there is one. Otherwise they go
-/// into an ordinary save, unless the operator has turned those off with a `copy_retention` of 0.
+/// into an ordinary save, unless the operator has turned those off with a `copy_retention` of 0. The notice names the `own_writes`.
 pub fn transfer_and_save(
     context: &Context<'_>,
     part: &CopyPart<'_>,
-    transfer: FolderTransfer<'_>,
-    pending: Option<PendingSave>,
+    transfer: &FolderTransfer<'_>,
+    pending: Option<&PendingSave>,
+    own_writes: &[PathBuf],
 ) -> Result<(), String> {
     let store = context.store;
-    let name = match &pending {
+    let name = match pending {
         Some(pending) => Some(pending.name.clone()),
         None if store.has_retention() => Some(store.name(SaveKind::Ordinary)),
         None => None,
     };
     let save = name.map(|name| store.path(&name).join(file_name(part.entry)));
 
-    let transfer = FolderTransfer { save: save.as_deref(), ..transfer };
-    let result = transfer.run(context.link.rsync(part.position), &context.make_room());
+    let transfer = FolderTransfer { save: save.as_deref(), ..transfer.clone() };
+    let result = transfer.run(context.link.rsync(Place::Folder(part.position)), &context.make_room());
     let Some(save) = save else { return result };
     store.remove_if_empty(&save);
 
@@ -38,10 +42,16 @@ pub fn transfer_and_save(
         && save.exists()
     {
         let (entry, save) = (part.entry, save.display());
-        let notice = format!(
+        let mut notice = format!(
             "The files of {entry} that the primary lacks, or has in another version, are in\n{save}\n"
         );
-        store.add_notice(&name, &notice)?;
+        if !own_writes.is_empty() {
+            let named = String::from_iter(
+                own_writes.iter().take(NAMED_MAX).map(|path| format!("{}\n", path.display())),
+            );
+            notice += &format!("{OWN_WRITES} Look at these files:\n{named}");
+        }
+        store.add_notice(name, &notice)?;
     }
     result
 }

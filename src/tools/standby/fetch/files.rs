@@ -4,23 +4,31 @@
 //! is the folder there, `own` is the folder here, and `loaded` is this server's record of the last copy. If either folder has
 //! changed since that copy, rsync runs.
 //!
-//! `deletions.rs` decides whether rsync may delete files here, and `file_saves.rs` keeps the files that it replaces.
+//! `deletions.rs` decides whether rsync may delete files here, `file_saves.rs` keeps the files that it replaces, and
+//! `listings.rs` proves the result.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::context::{Context, CopyOccasion, CopyPart, PartReport};
 use super::deletions::{self, DeletionBan};
 use super::file_saves;
+use super::listings::Listings;
+use crate::tools::standby::folder::compare::{Outlook, PATHS_MAX};
 use crate::tools::standby::folder::links;
-use crate::tools::standby::folder::receive::FolderTransfer;
+use crate::tools::standby::folder::receive::{FolderTransfer, write_patterns};
 use crate::tools::standby::folder::survey::Folder;
-use crate::tools::standby::record::Loaded;
+use crate::tools::standby::record::{Loaded, PendingSave};
 use crate::tools::standby::rights;
 use crate::tools::standby::state::DataState;
 
 /// Brings the folder at `path` up to date with the source, and records the result.
 pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Result<PartReport, String> {
-    let folder = Folder::open(context.site, path)?;
     let source = part.source;
-    let mut own = folder.inspect()?;
+    let folder = Folder::open(context.site, path)?.without(&source.databases)?;
+    let listings = Listings::new(context, part)?;
+    let mut own = folder.inspect(&listings.own_before())?;
     let mut loaded = match context.loaded(part.entry) {
         Some(loaded) if is_same_folder(loaded, &folder, &own) => loaded.clone(),
         _ => new_record(context, part.entry, &own)?,
@@ -29,15 +37,17 @@ pub fn copy(context: &mut Context<'_>, part: &CopyPart<'_>, path: &str) -> Resul
     // Decide what rsync may do. A *ban* is a reason why it must not delete any file.
     let ban = deletions::find_ban(context, part, &loaded, &folder.root, &own);
     let may_delete = ban.is_none();
-    let transfer = plan_transfer(context, &folder, source, &own, may_delete);
+    let transfer = plan_transfer(&folder, source, &own, may_delete);
 
     let is_partial = leaves_something_out(&transfer, source);
-    let has_new_data = loaded.digest != source.digest || loaded.own_digest != own.digest;
+    let is_proved = loaded.listings == [&*source.listing, &*own.listing];
+    let has_new_data = loaded.digest != source.digest || loaded.own_digest != own.digest || !is_proved;
     // rsync also runs if the last copy had to leave something out and this one need not, or the other way round.
     let has_changed = has_new_data || is_partial != loaded.is_partial;
     if has_changed {
-        run_transfer(context, part, transfer, &own, &mut loaded)?;
-        own = folder.inspect()?;
+        own = run_transfer(context, part, transfer, &own, &listings, &mut loaded)?;
+        loaded.held_files = listings.held_files(&folder.root, &loaded.held_files);
+        listings.keep()?;
         loaded.digest.clone_from(&source.digest);
         loaded.own_digest.clone_from(&own.digest);
         loaded.serial = context.serial(&loaded);
@@ -83,12 +93,13 @@ fn new_record(context: &Context<'_>, entry: &str, own: &DataState) -> Result<Loa
     // If only the files here were replaced, what the old record says about the source is still true, and is kept.
     let has_numeric_owners = context.record.parts.get(entry).is_some_and(|loaded| loaded.has_numeric_owners);
     let Loaded { item_count, volumes, .. } = context.loaded(entry).cloned().unwrap_or_default();
-    Ok(Loaded { saving, has_numeric_owners, item_count, volumes, ..Loaded::default() })
+    let held_files =
+        context.record.parts.get(entry).map(|loaded| loaded.held_files.clone()).unwrap_or_default();
+    Ok(Loaded { saving, held_files, has_numeric_owners, item_count, volumes, ..Loaded::default() })
 }
 
 /// Chooses the options of rsync that follow from the contents of the two folders.
 fn plan_transfer<'a>(
-    context: &Context<'_>,
     folder: &'a Folder,
     source: &DataState,
     own: &DataState,
@@ -98,15 +109,16 @@ fn plan_transfer<'a>(
     let left_out = source.outward_links.iter().filter(|link| links::would_replace_data(link, &folder.root));
     let untouched = Vec::from_iter(left_out.map(|link| folder.root.join(&link.path)));
 
-    // A source of version 0.9 accepts none of rsync's options for ACLs, attributes and numeric owners.
-    let knows_options = !context.is_source_0_9();
     FolderTransfer {
         folder,
         untouched,
         deletes,
-        copies_acls: knows_options && (source.rights.has_acls || own.rights.has_acls),
-        copies_attributes: knows_options && (source.rights.has_attributes || own.rights.has_attributes),
+        copies_acls: source.rights.has_acls || own.rights.has_acls,
+        copies_attributes: source.rights.has_attributes || own.rights.has_attributes,
         has_numeric_owners: false,
+        saves_room: source.disk_bytes < source.bytes,
+        reads_contents: false,
+        only: None,
         save: None,
     }
 }
@@ -117,30 +129,90 @@ fn leaves_something_out(transfer: &FolderTransfer<'_>, source: &DataState) -> bo
     !transfer.deletes || !transfer.untouched.is_empty() || !rights::has_owners(&source.rights)
 }
 
-/// Records that a copy is under way, and runs rsync.
+/// Records that a copy is under way, runs rsync, and notes in `loaded` whether the result was proved. Returns the description of
+/// the folder after that.
 fn run_transfer(
     context: &mut Context<'_>,
     part: &CopyPart<'_>,
     mut transfer: FolderTransfer<'_>,
     own: &DataState,
+    listings: &Listings,
     loaded: &mut Loaded,
-) -> Result<(), String> {
+) -> Result<DataState, String> {
+    let Outlook { doubtful, mut own_writes } = listings.look_ahead(context, part)?;
+    match (own_writes.is_empty(), context.record.service.is_some()) {
+        (false, true) => {
+            loaded.saving =
+                context.save_for_own_writes().map(|name| PendingSave { name, has_lost_writes: true })
+        }
+        _ => own_writes.clear(),
+    }
     if loaded.saving.is_none() {
         loaded.saving = file_saves::exceptional(context, loaded, transfer.deletes);
     }
     // Once a container has been seen to use the folder, its owners are always copied as numbers, not by name.
     loaded.has_numeric_owners |= part.source.rights.is_in_container;
-    transfer.has_numeric_owners = loaded.has_numeric_owners && !context.is_source_0_9();
+    transfer.has_numeric_owners = loaded.has_numeric_owners;
     context.note_unfinished(part.entry, loaded.clone())?;
+    context.store.make_room(&transfer.folder.root, part.source.disk_bytes.saturating_sub(own.disk_bytes))?;
 
-    let growth_bytes = part.source.bytes.saturating_sub(own.bytes);
-    context.store.make_room(&transfer.folder.root, growth_bytes)?;
-    file_saves::transfer_and_save(context, part, transfer, loaded.saving.take())
+    let (context, saving) = (&*context, loaded.saving.take());
+    let run = |transfer: &FolderTransfer<'_>| {
+        file_saves::transfer_and_save(context, part, transfer, saving.as_ref(), &own_writes)
+    };
+    if !doubtful.is_empty() {
+        let patterns = listings.patterns();
+        write_patterns(&patterns, &doubtful)?;
+        // A full list may lack some files.
+        let only = (doubtful.len() < PATHS_MAX).then_some(&*patterns);
+        run(&FolderTransfer { reads_contents: true, only, ..transfer.clone() })?;
+    }
+
+    let mut round = run_round(context, part, &transfer, listings, &run)?;
+    if !round.unexplained.is_empty() {
+        let first = round.unexplained;
+        round = run_round(context, part, &transfer, listings, &run)?;
+        round.unexplained.retain(|path| first.contains(path));
+    }
+    loaded.differences = round.unexplained.iter().map(|path| format!("./{}", path.display())).collect();
+    loaded.listings = if round.is_equal {
+        [part.source.listing.clone(), round.own.listing.clone()]
+    } else {
+        Default::default()
+    };
+    Ok(round.own)
+}
+
+/// The result of one run of rsync.
+struct Round {
+    own: DataState,
+    /// Set if the folder here is as the source's listing says.
+    is_equal: bool,
+    /// The paths that differ, although neither server has changed them meanwhile.
+    unexplained: BTreeSet<PathBuf>,
+}
+
+fn run_round(
+    context: &Context<'_>,
+    part: &CopyPart<'_>,
+    transfer: &FolderTransfer<'_>,
+    listings: &Listings,
+    run: &dyn Fn(&FolderTransfer<'_>) -> Result<(), String>,
+) -> Result<Round, String> {
+    let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    run(transfer)?;
+    let own = transfer.folder.inspect(&listings.own())?;
+
+    let mut mismatches = listings.mismatches(transfer);
+    let is_equal = mismatches.is_empty();
+    // The application here may write to a log or a cache all the time.
+    mismatches.retain(|mismatch| !mismatch.own.as_ref().is_some_and(|own| own.is_written_since(began)));
+    Ok(Round { own, is_equal, unexplained: listings.unexplained(context, part, mismatches)? })
 }
 
 /// Records the source's number of files and its volumes as normal. The next copy compares with them to notice a loss.
 fn accept_source(context: &Context<'_>, source: &DataState, loaded: &mut Loaded) {
-    let knows_volumes = !context.is_source_0_9() && context.occasion != CopyOccasion::FromStandby;
+    let knows_volumes = context.occasion != CopyOccasion::FromStandby;
     loaded.volumes = if knows_volumes { Some(source.volumes.clone()) } else { None };
     loaded.item_count = source.item_count;
     loaded.lacks_volume = false;

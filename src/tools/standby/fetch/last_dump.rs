@@ -6,17 +6,25 @@
 //! `Loaded` is this server's record of the last copy. A database's *births* are values, such as its tables' times of creation,
 //! that change when it is created anew. An empty database has none.
 
+use core::cmp::Reverse;
 use std::fs;
 use std::path::Path;
 
 use super::context::{Context, CopyOccasion, CopyPart};
 use super::{download, dump_saves};
-use crate::tools::standby::database::dump::Dump;
+use crate::tools::standby::database::dump::{Dump, Piece};
 use crate::tools::standby::database::{self, Applied, Database};
 use crate::tools::standby::disk::{self, Scratch};
 use crate::tools::standby::record::Loaded;
 use crate::tools::standby::rules::{self, ROUTINE_ROWS};
 use crate::tools::standby::state::{self, SHRINK_MARGIN};
+
+/// The smallest piece that is worth telling the source about, and the most of them for one database.
+const KNOWN_BYTES_MIN: u64 = 256 << 10;
+const KNOWN_PIECES_MAX: usize = 100;
+/// The most dumps that are saved for one time of serving. An application that writes at each health check would cause one with
+/// each copy.
+const SERVICE_DUMPS_MAX: u32 = 20;
 
 /// The last copy of the database from the same primary. The default stands for no such copy.
 #[derive(Default)]
@@ -30,6 +38,12 @@ struct EarlierCopy {
 pub fn update(context: &mut Context<'_>, part: &CopyPart<'_>, database: &dyn Database) -> Result<(), String> {
     let folder = context.site.dump_folder(part.entry);
     let earlier = earlier_copy(context, part, database, &folder)?;
+    // The last dump may be from an earlier primary.
+    let recorded = context.record.parts.get(part.entry).cloned();
+    let basis = recorded.as_ref().and_then(|loaded| loaded.last_dump(&folder));
+    if let Some((loaded, last)) = recorded.as_ref().zip(basis.as_ref()) {
+        save_own_writes(context, part, database, loaded, last)?;
+    }
     if earlier.as_ref().is_some_and(|earlier| earlier.has_dump_with(&part.source.digest)) {
         return Ok(());
     }
@@ -40,19 +54,26 @@ pub fn update(context: &mut Context<'_>, part: &CopyPart<'_>, database: &dyn Dat
     let own_folder = Scratch::new(context.link.scratch().join("own"))?;
     let own_dump = match last_dump {
         Some(_) => None,
-        None => dump_own_database(context, database, &own_folder, &mut loaded.applied)
-            .map_err(|why| format!("cannot save the data here: {why}"))?,
+        None => match dump_own_database(context, database, &own_folder, &mut loaded.applied) {
+            Ok(dump) => dump,
+            // rsync may have copied it in the middle of a write.
+            Err(why) if context.was_ordinary_file(part) && database::is_damage(&why) => {
+                remove_sqlite(part.entry).map(|()| None)?
+            }
+            Err(why) => return Err(format!("cannot save the data here: {why}")),
+        },
     };
     let old = last_dump.as_ref().or(own_dump.as_ref());
 
     let new_folder = Scratch::new(context.link.scratch().join("new"))?;
-    let new = download::run(context, part, database, old, &new_folder.0)?;
+    // The source has left out the pieces that the last dump has, even if the database here has been replaced since.
+    let new = download::run(context, part, basis.as_ref().or(old), &new_folder.0)?;
 
     // Save the old data for the operator, if that is due. `direction` says whether the database has gone back in time.
     if let Some(old) = old
         && has_other_data(old, &new)
     {
-        let due = if follows_earlier_copy {
+        let due = if follows_earlier_copy || context.was_ordinary_file(part) {
             let direction = last_dump.as_ref().map(|last| rules::direction(&last.index, &new.index));
             dump_saves::for_earlier_copy(context, &mut loaded, direction)
         } else {
@@ -71,6 +92,53 @@ pub fn update(context: &mut Context<'_>, part: &CopyPart<'_>, database: &dyn Dat
     fs::create_dir_all(&folder)
         .and_then(|()| fs::rename(&new_folder.0, &folder))
         .map_err(disk::error(&folder))
+}
+
+/// The large pieces of an entry's last dump that were proved equal here. The source need not dump them again if its tables still
+/// have their checksums.
+pub fn proved_pieces(folder: &Path, loaded: &Loaded) -> Vec<Piece> {
+    let Some(dump) = loaded.last_dump(folder) else { return Vec::new() };
+    let is_proved = |piece: &Piece| {
+        loaded.applied.pieces.get(&piece.name).is_some_and(|note| note.source == piece.checksum)
+    };
+
+    let mut pieces =
+        Vec::from_iter(dump.index.data().filter(|piece| piece.bytes >= KNOWN_BYTES_MIN).cloned());
+    pieces.retain(|piece| is_proved(piece) && dump.path(&piece.name).exists());
+    pieces.sort_by_key(|piece| Reverse(piece.bytes));
+    pieces.truncate(KNOWN_PIECES_MAX);
+    pieces
+}
+
+/// Saves the database if this standby has served, and has rows that the `last` dump lacks.
+fn save_own_writes(
+    context: &mut Context<'_>,
+    part: &CopyPart<'_>,
+    database: &dyn Database,
+    loaded: &Loaded,
+    last: &Dump,
+) -> Result<(), String> {
+    let has_served =
+        context.record.service.as_ref().is_some_and(|service| service.dump_count < SERVICE_DUMPS_MAX);
+    if !has_served
+        || database.births()?.is_empty()
+        || !loaded.applied.has_own_writes(&database.fingerprints()?)
+    {
+        return Ok(());
+    }
+    let folder = Scratch::new(context.link.scratch().join("own"))?;
+    let own = database::export(database, &folder.0, &[], &context.make_room())?;
+    let tables = database.changed_tables(last, &own);
+    if tables.is_empty() {
+        return Ok(());
+    }
+
+    let Some(name) = context.save_for_own_writes() else { return Ok(()) };
+    dump_saves::for_own_writes(name, &tables).write(context, part.entry, database, &own)?;
+    if let Some(service) = &mut context.record.service {
+        service.dump_count += 1;
+    }
+    context.record.write(context.site)
 }
 
 /// Finds the last copy from this primary, with its dump in `folder`. `None` if there was none, or if other data has taken the
@@ -103,7 +171,8 @@ fn refuse_shrunk_data(
     part: &CopyPart<'_>,
     earlier: &EarlierCopy,
 ) -> Result<(), String> {
-    if context.occasion == CopyOccasion::Forced {
+    // Nobody has asked to keep a database that was only found, and it may be a cache. Its last dump is still saved.
+    if context.occasion == CopyOccasion::Forced || part.is_found {
         return Ok(());
     }
     let source = part.source;
@@ -134,13 +203,20 @@ fn dump_own_database(
         return Ok(None);
     }
     let fingerprints = database.fingerprints()?;
-    let dump = database::export(database, &folder.0, &context.make_room())?;
+    let dump = database::export(database, &folder.0, &[], &context.make_room())?;
     applied.note_rows(&dump, fingerprints);
     Ok(Some(dump))
 }
 
+fn remove_sqlite(entry: &str) -> Result<(), String> {
+    let path = disk::resolve(entry.trim_start_matches("sqlite:"))?;
+    for ending in database::SQLITE_ENDINGS {
+        let _ = fs::remove_file(format!("{}{ending}", path.display()));
+    }
+    Ok(())
+}
+
 fn has_other_data(old: &Dump, new: &Dump) -> bool {
-    let old_digests = old.index.pieces.iter().map(|piece| &piece.digest);
-    let new_digests = new.index.pieces.iter().map(|piece| &piece.digest);
-    old_digests.ne(new_digests)
+    let (old, new) = (&old.index.pieces, &new.index.pieces);
+    old.len() != new.len() || old.iter().zip(new).any(|(old, new)| !old.has_rows_of(new))
 }

@@ -15,21 +15,23 @@ mod dump_saves;
 mod file_saves;
 mod files;
 mod last_dump;
+mod listings;
 pub mod repair;
 mod rows;
 
 use std::fs;
 use std::time::Instant;
 
-use super::database::{self, Database};
+use super::database::Database;
 use super::disk;
 use super::link::SshLink;
 use super::loss::Served;
 use super::protocol::{Manifest, Step};
 use super::record::CopyRecord;
-use super::site::Say;
+use super::site::{Say, StandbyApp};
 use super::store::{NOTICE, SaveKind, SaveStore};
 use crate::config::data::Data;
+use crate::control::Role;
 use crate::control::copy::CopyStep;
 pub use context::CopyOccasion;
 use context::{Context, CopyPart, PartReport};
@@ -47,18 +49,28 @@ struct CopyResults<'a> {
 pub fn run(link: &SshLink<'_>, occasion: CopyOccasion, say: Say<'_>) -> Result<Vec<String>, String> {
     let (site, began) = (link.site, Instant::now());
     let role = site.daemon().role()?;
-    // The source dumps its databases. `takes_pieces` asks for a file for each table, instead of one for each database.
-    let manifest: Manifest = link.ask(Step::Export {
+    note_service(site, &role)?;
+    let record = CopyRecord::read(site);
+    let proved = |(entry, loaded): (&String, _)| {
+        (entry.clone(), last_dump::proved_pieces(&site.dump_folder(entry), loaded))
+    };
+    let offer = link.ask(Step::Offer {
         entries: site.policy.copied().into(),
         term: role.term,
         serial: role.serial,
         asks_standby: occasion == CopyOccasion::FromStandby,
-        takes_pieces: true,
-    })?;
+        known: record.parts.iter().map(proved).collect(),
+    });
+    let manifest: Manifest = offer.map_err(|why| site.version_gap(&link.server).unwrap_or(why))?;
 
+    let found = site.found_databases(&manifest.parts);
+    let entries = Vec::from_iter(
+        site.parts().into_iter().map(|(entry, _)| entry).chain(found.iter().map(String::as_str)),
+    );
     let store = SaveStore::of(site);
-    let mut context = begin(link, &manifest, occasion, &store, role.term)?;
-    let CopyResults { changed, failures, lacks } = copy_parts(&mut context);
+    let mut context = begin(link, &manifest, &entries, occasion, &store, role.term)?;
+    let CopyResults { changed, failures, lacks } = copy_parts(&mut context, &entries);
+    let lacks = [context.record.flaws(site), lacks].concat();
     let finished = finish(context);
     // Delete the saves that have expired.
     store.review(site);
@@ -76,7 +88,18 @@ pub fn run(link: &SshLink<'_>, occasion: CopyOccasion, say: Say<'_>) -> Result<V
 
     // The data has aged while it was being copied.
     site.daemon().report_copy(manifest.age_secs + began.elapsed().as_secs(), &lacks)?;
+    if !site.daemon().role()?.has_served {
+        CopyRecord::update(site, |record| record.service = None)?;
+    }
     Ok(lacks)
+}
+
+/// Records that this standby has served, if it has. The daemon would forget that at a restart.
+pub fn note_service(site: &StandbyApp<'_>, role: &Role) -> Result<(), String> {
+    if !role.has_served {
+        return Ok(());
+    }
+    CopyRecord::update(site, |record| _ = record.service.get_or_insert_default())
 }
 
 /// Tells the operator about the saves of this copy, except for an ordinary one.
@@ -95,13 +118,14 @@ fn announce_saves(store: &SaveStore, source: &str, say: Say<'_>) {
 fn begin<'a>(
     link: &'a SshLink<'a>,
     manifest: &'a Manifest,
+    entries: &[&'a str],
     occasion: CopyOccasion,
     store: &'a SaveStore,
     own_term: u64,
 ) -> Result<Context<'a>, String> {
-    let (site, parts) = (link.site, link.site.parts());
+    let site = link.site;
     let (mut record, served) = (CopyRecord::read(site), Served::read(site).version());
-    record.parts.retain(|entry, _| parts.iter().any(|(listed, _)| listed == entry));
+    record.parts.retain(|entry, _| entries.contains(&entry.as_str()));
 
     // The primary is new if any of our data is from another term. Three places may show that: the record, the daemon,
     // and `served`, which is the last copy that this server gave as the primary. The daemon's term alone is not enough,
@@ -111,34 +135,36 @@ fn begin<'a>(
 
     // Before any new data arrives, the daemon must have stored its term and serial. Even a copy that breaks off may
     // leave data here that an older primary lacks.
-    let has_all_entries = parts.iter().zip(&manifest.parts).all(|((entry, _), state)| {
-        record.parts.get(*entry).is_some_and(|loaded| loaded.digest == state.digest)
+    let has_all_entries = entries.iter().zip(&manifest.parts).all(|(entry, state)| {
+        record
+            .parts
+            .get(*entry)
+            .is_some_and(|loaded| loaded.digest == state.digest && loaded.listings[0] == state.listing)
     });
     let is_new = own_term != manifest.term || !has_all_entries;
     if is_new && let Some(serial) = manifest.serial {
         site.daemon().report_durably(CopyStep::Begin { term: manifest.term, serial })?;
     }
 
-    let new_entries =
-        parts.iter().map(|(entry, _)| *entry).filter(|entry| !record.parts.contains_key(*entry)).collect();
+    let new_entries = entries.iter().copied().filter(|entry| !record.parts.contains_key(*entry)).collect();
     Ok(Context { link, site, manifest, occasion, store, served, has_new_primary, new_entries, record })
 }
 
 /// Copies all entries. The databases are loaded last, so that no row refers to a file that is not here yet.
-fn copy_parts<'a>(context: &mut Context<'a>) -> CopyResults<'a> {
+fn copy_parts<'a>(context: &mut Context<'a>, entries: &[&'a str]) -> CopyResults<'a> {
     let mut results = CopyResults::default();
     let mut fetched: Vec<(CopyPart<'a>, Box<dyn Database>)> = Vec::new();
+    let listed_count = context.site.parts().len();
 
-    for (position, ((entry, data), source)) in
-        context.site.parts().into_iter().zip(&context.manifest.parts).enumerate()
-    {
-        let part = CopyPart { position, entry, source };
+    for (position, (&entry, source)) in entries.iter().zip(&context.manifest.parts).enumerate() {
+        let part = CopyPart { position, is_found: position >= listed_count, entry, source };
+        let Some(data) = Data::parse(entry) else { continue };
         if let Some(why) = &source.trouble {
             results.failures.push(format!("on {}: {why}", context.link.server));
         } else if let Data::Folder(path) = data {
             results.add(entry, files::copy(context, &part, path));
         } else {
-            match database::open(data)
+            match open_database(context.site, &part, data)
                 .and_then(|database| last_dump::update(context, &part, &*database).map(|()| database))
             {
                 Ok(database) => fetched.push((part, database)),
@@ -156,8 +182,24 @@ fn copy_parts<'a>(context: &mut Context<'a>) -> CopyResults<'a> {
     results
 }
 
+/// Opens an entry's database. The source chooses the path of one that it has found, which must not lead out of the folders here.
+fn open_database(
+    site: &StandbyApp<'_>,
+    part: &CopyPart<'_>,
+    data: Data<'_>,
+) -> Result<Box<dyn Database>, String> {
+    if let (Data::Sqlite(path), true) = (data, part.is_found) {
+        let real = disk::resolve(path)?;
+        let contains_it = |(_, data): &(&str, Data<'_>)| matches!(data, Data::Folder(folder) if disk::resolve(folder).is_ok_and(|folder| real.starts_with(folder)));
+        if !site.parts().iter().any(contains_it) {
+            return Err(format!("{path} leads out of the copied folders"));
+        }
+    }
+    site.database(data).map_err(|why| format!("{}: {why}", part.entry))
+}
+
 /// Removes the dumps of entries that are no longer copied, and writes the record.
-fn finish(Context { site, manifest, mut record, .. }: Context<'_>) -> Result<(), String> {
+fn finish(Context { site, manifest, record, .. }: Context<'_>) -> Result<(), String> {
     let kept = Vec::from_iter(record.parts.keys().map(|entry| site.dump_folder(entry)));
     for folder in disk::children(&site.folder().join("dumps")).iter().filter(|folder| !kept.contains(folder))
     {
@@ -168,10 +210,6 @@ fn finish(Context { site, manifest, mut record, .. }: Context<'_>) -> Result<(),
     // Once every entry is from the source's term, the notes from this server's own time as the primary are obsolete.
     if terms.len() == manifest.parts.len() && terms.all(|term| term == manifest.term) {
         Served::remove(site);
-        // picored 0.9 stores the term and the boot ID once for all entries. Keep them right, in case it reads this
-        // record.
-        record.term = manifest.term;
-        record.boot.clone_from(&manifest.boot);
     }
     record.write(site)
 }

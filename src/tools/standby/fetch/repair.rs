@@ -39,7 +39,7 @@ pub fn run(site: &StandbyApp<'_>, threshold: Threshold) -> Result<(), String> {
         result = result.and(match data {
             Data::Folder(_) if threshold == Threshold::HalfLost => Ok(()),
             Data::Folder(path) => require_files(site, path, loaded),
-            _ => database::open(data).and_then(|database| reload(site, entry, &*database, loaded, threshold)),
+            _ => site.database(data).and_then(|database| reload(site, entry, &*database, loaded, threshold)),
         });
     }
     record.write(site).and(result)
@@ -47,7 +47,7 @@ pub fn run(site: &StandbyApp<'_>, threshold: Threshold) -> Result<(), String> {
 
 /// Fails if the folder has lost over half of the files of the last copy.
 fn require_files(site: &StandbyApp<'_>, path: &str, loaded: &Loaded) -> Result<(), String> {
-    let (before, now) = (loaded.item_count, Folder::open(site, path)?.inspect()?.item_count);
+    let (before, now) = (loaded.item_count, Folder::open(site, path)?.count_files()?);
     if rules::has_shrunk(before, now, SHRINK_MARGIN) {
         return Err(format!(
             "{path} has only {now} of the {before} files of the last copy; is its volume mounted?"
@@ -79,7 +79,7 @@ fn reload(
     let make_room = |path: &_, bytes| store.make_room(path, bytes);
     let dump = match loaded.last_dump(&folder) {
         Some(dump) => dump,
-        // Version 0.9 has left the dump as one file.
+        // The stored format 1 has the dump as one file.
         None if folder.join(WHOLE).exists() => database::convert(database, &folder, &make_room)?,
         None if has_lost_rows => {
             return Err(format!(
@@ -93,18 +93,19 @@ fn reload(
     // The rows that are left may include new ones, so save them before they are replaced.
     if has_lost_rows && rows > 0 {
         let scratch = Scratch::new(site.folder().join("tmp"))?;
-        let own = database::export(database, &scratch.0, &make_room)?;
+        let own = database::export(database, &scratch.0, &[], &make_room)?;
         store.add_dump(&store.name(SaveKind::LastState), entry, database, &own)?;
     }
 
     // Of the source's description, a load needs only the owner and the mode of a SQLite file, which the record has.
     let source = DataState { owner: loaded.owner.clone(), mode: loaded.mode, ..DataState::default() };
-    database.load(Load {
+    let report = database.load(Load {
         dump: &dump,
         source: &source,
         applied: &mut loaded.applied,
         make_room: &make_room,
     })?;
+    loaded.differences = report.differences;
     loaded.own_births = database.births()?;
     loaded.digest = dump.digest();
     loaded.item_count = dump.index.row_count();

@@ -26,6 +26,7 @@ pub fn load(
         make_room: &context.make_room(),
     };
     let report = database.load(load)?;
+    loaded.differences = report.differences;
 
     let is_new = loaded.digest != part.source.digest;
     if is_new {

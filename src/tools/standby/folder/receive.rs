@@ -5,8 +5,11 @@
 //! and may delete old saves first. So `make_room(path, 0)` tests whether the disk is nearly full.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Read};
+use std::io;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -26,6 +29,7 @@ const VANISHED: i32 = 24;
 const ROOM_POLL: Duration = Duration::from_millis(4);
 
 /// One run of rsync that updates a standby's folder.
+#[derive(Clone)]
 pub struct FolderTransfer<'a> {
     pub folder: &'a Folder,
     /// The paths in the folder that stay as they are.
@@ -38,6 +42,12 @@ pub struct FolderTransfer<'a> {
     pub copies_attributes: bool,
     /// Set if owners keep their numbers instead of their names, as a container's files need.
     pub has_numeric_owners: bool,
+    /// Set if the source has files with holes or several hard links, which must not be expanded.
+    pub saves_room: bool,
+    /// Set if files of the same size and time are compared by their content.
+    pub reads_contents: bool,
+    /// A file with the only patterns to copy, which [`write_patterns`] has made.
+    pub only: Option<&'a Path>,
     /// The folder that gets what is replaced. `None` if nothing is saved.
     pub save: Option<&'a Path>,
 }
@@ -78,7 +88,13 @@ impl FolderTransfer<'_> {
         // compromised primary gain root here. `--modify-window=-1` compares times to the nanosecond, so that two writes
         // within a second do not look like one.
         rsync.args(["-rlptgo", "--chmod=Fug-s", "--modify-window=-1"]);
-        if self.deletes {
+        if self.saves_room {
+            rsync.args(["--sparse", "--hard-links"]);
+        }
+        if self.reads_contents {
+            rsync.arg("--checksum");
+        }
+        if self.deletes && self.only.is_none() {
             rsync.arg("--delete-delay");
         }
         if self.copies_acls {
@@ -91,11 +107,37 @@ impl FolderTransfer<'_> {
             rsync.arg("--numeric-ids");
         }
         for path in self.folder.excluded.iter().chain(&self.untouched) {
-            let name = path.strip_prefix(&self.folder.root).unwrap_or(path).to_string_lossy();
-            // rsync reads the name as a pattern. Each special character becomes `?`, which matches any one character.
-            rsync.arg(format!("--exclude=/{}", name.replace(['*', '?', '[', '\\'], "?")));
+            let mut option = b"--exclude=".to_vec();
+            option.extend(pattern(path.strip_prefix(&self.folder.root).unwrap_or(path)));
+            rsync.arg(OsStr::from_bytes(&option));
+        }
+        if let Some(patterns) = self.only {
+            rsync.args(["--from0", "--include-from"]).arg(patterns).arg("--exclude=*");
         }
     }
+}
+
+/// Writes the file for [`FolderTransfer::only`], with these paths and the folders above them.
+pub fn write_patterns(file: &Path, paths: &[PathBuf]) -> Result<(), String> {
+    let all = BTreeSet::from_iter(
+        paths.iter().flat_map(|path| path.ancestors()).filter(|path| !path.as_os_str().is_empty()),
+    );
+    let patterns = Vec::from_iter(all.into_iter().map(pattern));
+    fs::write(file, patterns.join(&0)).map_err(disk::error(file))
+}
+
+/// rsync's pattern for exactly this path within the folder. A backslash escapes only in a pattern that has a wildcard.
+fn pattern(within: &Path) -> Vec<u8> {
+    let name = within.as_os_str().as_bytes();
+    let has_wildcard = name.iter().any(|byte| b"*?[".contains(byte));
+    let mut pattern = vec![b'/'];
+    for byte in name {
+        if has_wildcard && b"*?[\\".contains(byte) {
+            pattern.push(b'\\');
+        }
+        pattern.push(*byte);
+    }
+    pattern
 }
 
 /// Runs a program, calls `may_go_on` every [`ROOM_POLL`], and ends the program as soon as that fails. The free space
@@ -147,22 +189,6 @@ fn remove_redundant_files(save: &Path, root: &Path) {
 /// Whether the content of `file` begins with the whole content of the file `start`.
 fn begins_with(file: &Path, start: &Path) -> io::Result<bool> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let mut file = File::from(rustix::fs::open(file, flags, Mode::empty())?);
-    let (mut start, mut other) = (BufReader::with_capacity(64 << 10, File::open(start)?), Vec::new());
-    if !file.metadata()?.is_file() {
-        return Ok(false);
-    }
-
-    loop {
-        let part = start.fill_buf()?;
-        if part.is_empty() {
-            return Ok(true);
-        }
-        other.resize(part.len(), 0);
-        file.read_exact(&mut other)?;
-        if other != part {
-            return Ok(false);
-        }
-        start.consume(other.len());
-    }
+    let file = File::from(rustix::fs::open(file, flags, Mode::empty())?);
+    Ok(file.metadata()?.is_file() && disk::begins_with(file, File::open(start)?)?)
 }

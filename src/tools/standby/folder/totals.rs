@@ -1,7 +1,6 @@
 //! Adds up what a walk through a folder finds: its size, its number of files, their owners, and a digest. `survey.rs` walks.
 //!
-//! The digest covers all names, sizes, times and rights, but no file's content. While it stays the same on both servers, a copy
-//! need not run rsync.
+//! The digest covers all names, sizes, times and rights, but no file's content.
 
 use std::collections::BTreeSet;
 use std::fs::Metadata;
@@ -17,10 +16,14 @@ use crate::tools::standby::crypto::Digest;
 use crate::tools::standby::state::DataState;
 
 /// The name of cache folders. Their files are left out of the number of files, so that clearing a cache does not look
-/// like a loss of data. They are still copied.
+/// like a loss of data, and a standby's own files there are no lost writes. They are still copied.
 const CACHE: &str = "cache";
 /// The limit of Linux for the value of an extended attribute, and for the list of their names.
 const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
+
+pub fn is_in_cache(within: &Path) -> bool {
+    within.iter().any(|name| name == CACHE)
+}
 
 pub struct FolderTotals {
     /// The size, the number of files and the links so far. Its own `digest` is not filled in here.
@@ -56,7 +59,8 @@ impl FolderTotals {
 
         if found.is_file() {
             self.state.bytes += found.len();
-            if within.iter().all(|name| name != CACHE) {
+            self.state.disk_bytes += found.len().min(found.blocks() * 512) / found.nlink().max(1);
+            if !is_in_cache(within) {
                 self.state.item_count += 1;
             }
         }

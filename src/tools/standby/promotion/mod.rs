@@ -16,13 +16,14 @@ pub use risk::{describe_age, obstacle};
 use super::fetch::repair::{self, Threshold};
 use super::fetch::{self, CopyOccasion};
 use super::link::SshLink;
-use super::loss;
 use super::record::CopyRecord;
 use super::site::{Say, StandbyApp};
+use super::{jobs, loss, role_command};
 use crate::control::copy::CopyStep;
 use crate::control::{Member, Role};
 use crate::safety::ranking::backup::Copying;
 use crate::safety::ranking::position::Stage;
+use crate::tools::host::terminal;
 use risk::how_to_force;
 use take_over::TakeOverError;
 
@@ -35,9 +36,20 @@ enum LastCopy {
     Failed(String),
 }
 
+/// How the operator agrees to a loss of writes.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Consent {
+    /// Nobody can be asked. The promotion may lose the few writes that a recent copy lacks.
+    Implied,
+    /// The operator is at a terminal, and is asked before any write is lost.
+    Asked,
+    /// `--force`
+    Forced,
+}
+
 /// Promotes this server. The caller must hold the app's lock.
-pub fn run(site: &StandbyApp<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String> {
-    let (daemon, me) = (site.daemon(), site.node());
+pub fn run(site: &StandbyApp<'_>, consent: Consent, say: Say<'_>) -> Result<(), String> {
+    let (daemon, me, is_forced) = (site.daemon(), site.node(), consent == Consent::Forced);
     let role = daemon.role()?;
     if !role.has_settled {
         return Err("picored has just started; try again in a minute".into());
@@ -56,8 +68,12 @@ pub fn run(site: &StandbyApp<'_>, is_forced: bool, say: Say<'_>) -> Result<(), S
     };
     match last_copy {
         LastCopy::Made => {}
-        LastCopy::NotTried => go_on_without_primary(site, &role, &members, is_forced, say)?,
-        LastCopy::Failed(why) => go_on_without_primary(site, &role, &members, is_forced, say)
+        LastCopy::NotTried => go_on_without_primary(site, &role, &members, consent, say)?,
+        LastCopy::Failed(why) if consent == Consent::Asked => {
+            say(&format!("the last copy has failed: {why}"));
+            go_on_without_primary(site, &role, &members, consent, say)?;
+        }
+        LastCopy::Failed(why) => go_on_without_primary(site, &role, &members, consent, say)
             .map_err(|obstacle| format!("the last copy has failed: {why}; {obstacle}"))?,
     }
 
@@ -65,8 +81,11 @@ pub fn run(site: &StandbyApp<'_>, is_forced: bool, say: Say<'_>) -> Result<(), S
     say(&format!("{me} is the primary now, and takes writes"));
     if site.copying() == Copying::Made {
         // Forget any earlier refusal. Record the data as it is now, so that a later loss of it is noticed.
-        let _ = CopyRecord { refusal: None, ..CopyRecord::read(site) }.write(site);
+        let _ = CopyRecord::update(site, |record| (record.refusal, record.service) = (None, None));
         let _ = loss::note_own_data(site);
+        if let Err(why) = jobs::start(site) {
+            say(&format!("WARNING: the database's scheduled events do not run yet: {why}"));
+        }
     }
     Ok(())
 }
@@ -84,7 +103,7 @@ fn make_last_copy(
         Err(TakeOverError::Refused(why)) if is_forced => Ok(LastCopy::Failed(why)),
         Err(TakeOverError::Refused(why)) => {
             // The stored refusal keeps the daemon from trying again by itself.
-            CopyRecord { refusal: Some(why.clone()), ..CopyRecord::read(site) }.write(site)?;
+            CopyRecord::update(site, |record| record.refusal = Some(why.clone()))?;
             Err(format!("{primary} stays the primary: {why}. {}", how_to_force(site)))
         }
         Err(TakeOverError::Copy(why)) => {
@@ -100,9 +119,10 @@ fn go_on_without_primary(
     site: &StandbyApp<'_>,
     before: &Role,
     members: &[Member],
-    is_forced: bool,
+    consent: Consent,
     say: Say<'_>,
 ) -> Result<(), String> {
+    let is_forced = consent == Consent::Forced;
     let is_standby = before.primary.as_deref() != Some(site.node());
     if site.copying() == Copying::Made && is_standby && !before.has_writes {
         let fetched = get_newest_data(site, members, say);
@@ -111,15 +131,38 @@ fn go_on_without_primary(
         }
     }
 
+    let role = require_no_obstacle(site, before, consent)?;
+    if is_standby && site.copying() != Copying::Unknown {
+        say(&describe_age(site.node(), &role));
+    }
+    if is_standby && consent == Consent::Asked {
+        terminal::confirm(&format!("Make {} the primary, without the writes that it lacks?", site.node()))?;
+        // The primary may have returned while the question was open.
+        require_no_obstacle(site, before, consent)?;
+    }
+    prepare_application(site, is_forced, say).map_err(|why| format!("{why}. {}", how_to_force(site)))
+}
+
+/// Asks the daemon for the roles, and fails if they show an [`obstacle`] to which the operator has not consented.
+fn require_no_obstacle(site: &StandbyApp<'_>, before: &Role, consent: Consent) -> Result<Role, String> {
     // A take-over that has just failed may have left the primary frozen, so the daemon may say that it takes no writes.
     // It will take them again in a moment. So it counts as taking writes if it did so before the promotion began.
     let mut role = site.daemon().role()?;
     role.has_writes |= before.has_writes;
-    if !is_forced && let Some(obstacle) = obstacle(site, &role) {
-        return Err(obstacle);
+    // The operator can judge the age of the data when he is asked.
+    role.is_stale &= consent != Consent::Asked;
+    match obstacle(site, &role) {
+        Some(obstacle) if consent != Consent::Forced => Err(obstacle),
+        _ => Ok(role),
     }
-    if is_standby && site.copying() != Copying::Unknown {
-        say(&describe_age(site.node(), &role));
+}
+
+/// Runs the operator's command for the new primary, before it takes writes.
+fn prepare_application(site: &StandbyApp<'_>, is_forced: bool, say: Say<'_>) -> Result<(), String> {
+    match role_command::run(site, "primary") {
+        Err(why) if is_forced => say(&format!("WARNING: {why}")),
+        Err(why) => return Err(why),
+        Ok(()) => site.policy.role_command().into_iter().for_each(|line| say(&format!("ran `{line}`"))),
     }
     Ok(())
 }

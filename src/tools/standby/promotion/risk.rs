@@ -10,6 +10,7 @@ use crate::control::Role;
 use crate::safety::ranking::backup::Copying;
 use crate::safety::ranking::position::Stage;
 use crate::text::duration;
+use crate::tools::standby::record::CopyRecord;
 use crate::tools::standby::site::StandbyApp;
 
 /// Says why this server needs `--force` to be promoted without a last copy from the primary. `None` if it does not.
@@ -29,6 +30,8 @@ pub fn obstacle(site: &StandbyApp<'_>, role: &Role) -> Option<String> {
         Some(format!("{primary} still takes writes, which would be lost. {force_advice}"))
     } else if role.has_writes {
         Some(format!("{primary} still takes writes; run `picored maint on` there, and copy its data"))
+    } else if let Some(flaw) = CopyRecord::read(site).flaws(site).first() {
+        Some(format!("{flaw}. {force_advice}"))
     } else if role.is_stale && site.copying() != Copying::Unknown {
         // The last copy is too old for a promotion without `--force`.
         Some(format!("{}. {force_advice}", describe_age(me, role)))

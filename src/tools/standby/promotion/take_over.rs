@@ -6,6 +6,7 @@
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 
+use super::prepare_application;
 use crate::control::copy::CopyStep;
 use crate::safety::role::PROMOTION_LEASE;
 use crate::tools::standby::daemon::DaemonClient;
@@ -44,22 +45,25 @@ pub fn run(site: &StandbyApp<'_>, primary: &str, is_forced: bool, say: Say<'_>) 
     while_frozen(site.daemon(), || {
         let freeze = drain(&link, is_forced, say).map_err(TakeOverError::Refused)?;
         say(&format!("{primary} has stopped its writes"));
-        fetch::run(&link, CopyOccasion::Routine, say)?;
+        let lacks = fetch::run(&link, CopyOccasion::Routine, say)?;
+        if !lacks.is_empty() && !is_forced {
+            return Err(TakeOverError::Refused(lacks.join("; also, ")));
+        }
+        prepare_application(site, is_forced, say).map_err(TakeOverError::Refused)?;
         Ok(link.ask(Step::Resign { freeze })?)
     })
 }
 
 /// Waits for the requests on the primary, and returns the number of its freeze.
 fn drain(link: &SshLink<'_>, is_forced: bool, say: Say<'_>) -> Result<u64, String> {
-    // A forced drain goes on even if a write may still arrive. A primary with picored 0.9 rejects that step, and gets
-    // the plain one below. That is enough, because its plain drain never fails over an unfinished request.
-    if is_forced && let Ok(Drained { freeze, risk }) = link.ask(Step::ForcedDrain) {
-        if let Some(risk) = risk {
-            say(&format!("a write may be lost on {}: {risk}", link.server));
-        }
-        return Ok(freeze);
+    if !is_forced {
+        return link.ask(Step::Drain);
     }
-    link.ask(Step::Drain)
+    let Drained { freeze, risk } = link.ask(Step::ForcedDrain)?;
+    if let Some(risk) = risk {
+        say(&format!("a write may be lost on {}: {risk}", link.server));
+    }
+    Ok(freeze)
 }
 
 /// Runs `work` while the primary is asked to refuse writes. A thread renews that request.

@@ -1,23 +1,25 @@
 //! Prepares one copy for a standby: dumps the databases, describes the folders, and has the daemon number the copy.
 //!
 //! The result is a *manifest*, with a description of each *entry*, which is a folder or database in the app's setting `copy`. The
-//! dumps stay in a folder for that standby until it has fetched them. `takes_pieces` is unset for a standby of version 0.9, which
-//! needs each dump as one file.
+//! dumps stay in a folder for that standby until it has fetched them.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::config::data::Data;
 use crate::control::Member;
 use crate::control::copy::{CopyStep, Exported};
+use crate::tools::standby::database::dump::Piece;
 use crate::tools::standby::disk::{self, Scratch};
+use crate::tools::standby::folder::listing::LISTING;
 use crate::tools::standby::folder::survey::Folder;
 use crate::tools::standby::protocol::Manifest;
 use crate::tools::standby::rules::DataVersion;
 use crate::tools::standby::site::StandbyApp;
 use crate::tools::standby::state::DataState;
 use crate::tools::standby::store::SaveStore;
-use crate::tools::standby::{database, loss};
+use crate::tools::standby::{database, jobs, loss};
 use crate::wire::base64;
 
 /// Dumps the databases and describes all entries for the standby `node`.
@@ -28,7 +30,7 @@ pub fn run(
     site: &StandbyApp<'_>,
     node: &str,
     standby: Option<DataVersion>,
-    takes_pieces: bool,
+    known: &BTreeMap<String, Vec<Piece>>,
 ) -> Result<Manifest, String> {
     let members = site.daemon().members()?;
     if members.iter().all(|member| member.name != node) {
@@ -39,13 +41,18 @@ pub fn run(
 
     // Export each entry. One that fails gets a description with only its `trouble`, and does not stop the others.
     let dumps = Scratch::new(dumps_for(site, node))?;
-    let mut parts = Vec::new();
-    for (position, (_, data)) in site.parts().into_iter().enumerate() {
+    let export = |position: usize, entry: &str| {
         let folder = dumps.0.join(position.to_string());
-        parts.push(export_part(site, data, &folder, &store, takes_pieces).unwrap_or_else(|why| {
+        let known = known.get(entry).map_or(&[][..], Vec::as_slice);
+        export_part(site, entry, &folder, &store, known).unwrap_or_else(|why| {
             let _ = fs::remove_dir_all(&folder);
             DataState { trouble: Some(why), ..DataState::default() }
-        }));
+        })
+    };
+    let mut parts =
+        Vec::from_iter(site.parts().iter().enumerate().map(|(position, (entry, _))| export(position, entry)));
+    for entry in site.found_databases(&parts) {
+        parts.push(export(parts.len(), &entry));
     }
 
     // The copy is numbered only after the dumps are made. So any snapshot of this server that has the new serial also
@@ -54,19 +61,30 @@ pub fn run(
     let (term, serial, age_secs) = match standby {
         Some(standby) => {
             let DataVersion { term, serial } = number_copy(site, node, standby, role.term, &parts)?;
+            jobs::keep_running(site);
             (term, Some(serial), 0)
         }
         None => (role.term, None, role.age_secs.ok_or("there is no copy here")?),
     };
-    // Version 0.9 would mistake an entry that cannot be read for an empty one.
-    if !takes_pieces && let Some(why) = parts.iter().find_map(|part| part.trouble.clone()) {
-        return Err(why);
-    }
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().into();
 
     // Dropping `dumps` would delete the folder. It must stay until the standby has fetched it, and sends `Step::End`.
     core::mem::forget(dumps);
-    Ok(Manifest { term, serial, boot, age_secs, parts, has_pieces: takes_pieces })
+    Ok(Manifest { term, serial, boot, age_secs, parts })
+}
+
+/// Lists a folder again for the standby `node`, and returns the listing's digest.
+pub fn list_again(
+    site: &StandbyApp<'_>,
+    node: &str,
+    position: usize,
+    databases: &[String],
+) -> Result<String, String> {
+    let Some(&(_, Data::Folder(path))) = site.parts().get(position) else {
+        return Err("\"copy\" has no such folder".into());
+    };
+    let listing = dumps_for(site, node).join(position.to_string()).join(LISTING);
+    Ok(Folder::open(site, path)?.without(databases)?.inspect(&listing)?.listing)
 }
 
 fn remove_dumps_of_former_members(site: &StandbyApp<'_>, members: &[Member]) {
@@ -76,25 +94,22 @@ fn remove_dumps_of_former_members(site: &StandbyApp<'_>, members: &[Member]) {
     }
 }
 
-/// Describes an entry, and puts a database's dump into `folder`.
+/// Describes an entry, and puts a database's dump or a folder's listing into `folder`.
 fn export_part(
     site: &StandbyApp<'_>,
-    data: Data<'_>,
+    entry: &str,
     folder: &Path,
     store: &SaveStore,
-    takes_pieces: bool,
+    known: &[Piece],
 ) -> Result<DataState, String> {
+    let data = Data::parse(entry).ok_or_else(|| format!("{entry} is no entry"))?;
     if let Data::Folder(path) = data {
-        return Folder::open(site, path)?.describe();
+        fs::create_dir_all(folder).map_err(disk::error(folder))?;
+        return Folder::open(site, path)?.describe(&folder.join(LISTING));
     }
-    let database = database::open(data)?;
-    let make_room = |path: &_, bytes| store.make_room(path, bytes);
-    let dump = database::export(&*database, folder, &make_room)?;
-    let mut state = database::describe(&*database, &dump)?;
-    if !takes_pieces {
-        state.digest = database::join_for_0_9(&*database, &dump, &make_room)?;
-    }
-    Ok(state)
+    let database = site.database(data).map_err(|why| format!("{entry}: {why}"))?;
+    let dump = database::export(&*database, folder, known, &|path, bytes| store.make_room(path, bytes))?;
+    database::describe(&*database, &dump)
 }
 
 /// Asks the daemon for the copy's term and serial, and records which data is given. The daemon refuses if this server

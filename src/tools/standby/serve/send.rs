@@ -8,41 +8,39 @@ use std::os::unix::process::CommandExt;
 use super::export::dumps_for;
 use crate::config::data::Data;
 use crate::tools::host::program;
-use crate::tools::standby::database::dump::{INDEX, WHOLE};
 use crate::tools::standby::disk;
+use crate::tools::standby::protocol::EXPORT_PREFIX;
 use crate::tools::standby::site::StandbyApp;
 
 /// The short options of rsync's sender that are passed on. They only say what to compare and to preserve: links,
-/// owners, groups, times, permissions, recursion, ignoring times, ACLs and extended attributes.
-const HARMLESS_OPTIONS: &str = "logtprIAX";
+/// owners, groups, times, permissions, recursion, ignoring times, ACLs, extended attributes, hard links, holes and checksums.
+const HARMLESS_OPTIONS: &str = "logtprIAXHSc";
 /// The only long option of rsync's sender that a standby may choose.
 const NUMERIC_OWNERS: &str = "--numeric-ids";
 
-/// Replaces this process with rsync's sender for the entry at `position`, and so returns only on failure. `node` is the
+/// Replaces this process with rsync's sender for a `protocol::Place`, and so returns only on failure. `node` is the
 /// standby's name. `short_options` and `other_arguments` are what its rsync has asked for.
 pub fn run(
     site: &StandbyApp<'_>,
     node: &str,
-    position: &str,
+    place: &str,
     short_options: &str,
     other_arguments: &[&str],
 ) -> Result<String, String> {
+    let (is_export, position) = place.strip_prefix(EXPORT_PREFIX).map_or((false, place), |rest| (true, rest));
     let position: usize = position.parse().map_err(|_| "the position is no number")?;
-    let (_, data) = *site.parts().get(position).ok_or("\"copy\" has no such entry")?;
-    let folder = match data {
-        Data::Folder(path) => disk::resolve(path)?,
-        _ => dumps_for(site, node).join(position.to_string()),
+    let folder = match site.parts().get(position) {
+        _ if is_export => dumps_for(site, node).join(position.to_string()),
+        Some((_, Data::Folder(path))) => disk::resolve(path)?,
+        _ => return Err("\"copy\" has no such folder".into()),
     };
-    // A dump is normally a folder with an index. For a standby with picored 0.9, it is only one file, named `WHOLE`.
-    let is_one_file = !matches!(data, Data::Folder(_)) && !folder.join(INDEX).exists();
-    let source = if is_one_file { WHOLE } else { "." };
 
     let mut rsync = program::command("rsync");
     rsync.args(["--server", "--sender", &without_harmful(short_options)]);
     if other_arguments.contains(&NUMERIC_OWNERS) {
         rsync.arg(NUMERIC_OWNERS);
     }
-    rsync.args([".", source]);
+    rsync.args([".", "."]);
     let error = rsync.current_dir(folder).stdin(std::process::Stdio::inherit()).exec();
     Err(program::not_started(&rsync, &error))
 }

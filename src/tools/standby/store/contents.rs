@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use super::{NOTICE, SaveStore};
 use crate::tools::host::program::{self, Input};
+use crate::tools::standby::database::Database;
 use crate::tools::standby::database::dump::{Dump, WHOLE};
-use crate::tools::standby::database::{Database, WholeReader};
 use crate::tools::standby::disk;
 use crate::tools::standby::site::file_name;
 
@@ -33,7 +33,7 @@ impl SaveStore {
         let ending = if dump.index.piece(WHOLE).is_some() { "gz" } else { "sql.gz" };
         let path = &self.path(name).join(format!("{}.{ending}", file_name(entry)));
         // Writes the dump in the form that the operator can load with the database's own client.
-        let content: Input<'_> = &|out| database.write_whole(dump, WholeReader::Client, out);
+        let content: Input<'_> = &|out| database.write_whole(dump, out);
 
         let part = path.with_extension("part");
         let result =
@@ -46,9 +46,9 @@ impl SaveStore {
     }
 
     /// Adds a paragraph to the file [`NOTICE`] in the save `name`. That file tells the operator about writes that the
-    /// primary lacks, and a save that has it never expires.
+    /// primary lacks, and a save that has it never expires. If `name` is a folder within a save, that save gets it.
     pub fn add_notice(&self, name: &str, paragraph: &str) -> Result<(), String> {
-        let path = self.path(name).join(NOTICE);
+        let path = self.path(name.split('/').next().unwrap_or(name)).join(NOTICE);
         let text = fs::read_to_string(&path).unwrap_or_else(|_| {
             "This folder has writes that the primary lacks. picored does not put them back.\n\
              Delete the folder when you no longer need it, which also ends the alert.\n"

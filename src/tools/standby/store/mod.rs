@@ -27,6 +27,11 @@ use crate::text::rfc3339;
 
 /// The file in a save that says that the save has writes which the primary lacks, and how to read them.
 pub const NOTICE: &str = "LOST-WRITES.txt";
+/// What [`NOTICE`] says about data that a standby has written itself.
+pub const OWN_WRITES: &str = "It was changed here while this standby served. If a table or folder has nothing but sessions or \
+    caches, leave it out of \"copy\" with \"except:\".";
+/// The most tables or files that a paragraph of [`NOTICE`] names.
+pub const NAMED_MAX: usize = 20;
 /// The end of the name of a [`SaveKind::LastState`] save.
 const EXPIRING_ENDING: &str = "-replaced";
 /// The length of a date such as `2027-01-04`.

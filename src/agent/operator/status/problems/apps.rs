@@ -61,9 +61,12 @@ impl<'a> View<'a> {
         }
 
         problems.extend(vacancy.map(|vacancy| Problem::Vacancy { app, vacancy }));
-        // The configuration here names another primary than the current one.
+        // A change of `prefer` has asked for a promotion that has not happened. After `picored promote`, the configuration may
+        // name the old primary until its next change.
+        let is_pending = own.role.saved.is_called || !own.role.saved.successor.is_empty();
         if let Some((named, primary)) = own.policy.named_primary().zip(decision.primary.as_deref())
             && named != primary
+            && is_pending
         {
             problems.push(Problem::OtherPrimary { app, named, primary });
         }

@@ -59,6 +59,7 @@ impl View<'_> {
             } else {
                 None
             },
+            advice: decision.stand_in().and_then(|standby| Some(format!("{}.", standby.promotion?))),
             jobs: jobs.map(|job| self.why_job(job)).collect(),
         }
     }

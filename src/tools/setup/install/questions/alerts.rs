@@ -1,9 +1,9 @@
 //! The question about where alerts go. A real test alert is sent, because only that shows that alerts arrive.
 
 use super::{Answer, Interview, QuestionResult, items};
+use crate::tools::host::terminal::{ask, say};
 use crate::tools::setup::init::Chat;
 use crate::tools::setup::install::remedies::NONE;
-use crate::tools::setup::install::terminal::{ask, say};
 
 impl Interview<'_> {
     /// Asks for a mail address or a chat URL, and sends a test alert there.

@@ -1,8 +1,8 @@
 //! The questions about DNS: the provider, its secrets, and the records' TTL. A dry run of the handler tests the secrets.
 
 use super::{Answer, Interview, QuestionResult};
+use crate::tools::host::terminal::{ask, ask_secret, confirm, say};
 use crate::tools::setup::init::Provider;
-use crate::tools::setup::install::terminal::{ask, ask_secret, confirm, say};
 use crate::tools::setup::records::TTL_GOOD;
 
 /// The TTL in seconds for records on the operator's own name server.

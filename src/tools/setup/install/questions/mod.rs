@@ -15,10 +15,10 @@ use core::net::Ipv4Addr;
 use super::preflight::Findings;
 use super::proposals::{self, SiteDns};
 use super::server::LocalServer;
-use super::terminal::say;
 use super::{setup_folder, wanted};
 use crate::config::Config;
 use crate::tools::host::file::Files;
+use crate::tools::host::terminal::say;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::init::{self, CHAT_SECRETS, DNS_SECRETS, nodes};
 
@@ -72,6 +72,7 @@ pub fn run(server: &mut LocalServer) -> Result<String, String> {
         Interview::ask_refuse,
         Interview::ask_primary,
         Interview::ask_data,
+        Interview::ask_role_command,
         Interview::ask_publish_max,
         Interview::ask_dns,
         Interview::ask_ttl,

@@ -7,11 +7,11 @@ use super::{Answer, Interview, QuestionResult};
 use crate::config::Config;
 use crate::driver::blocking;
 use crate::tools::host::page::Page;
+use crate::tools::host::terminal::{ask, say};
 use crate::tools::lookup;
 use crate::tools::setup::doctor::pages::{self, RequiredText};
 use crate::tools::setup::install::proposals::{self, SiteDns};
 use crate::tools::setup::install::remedies::{NONE, Remedies};
-use crate::tools::setup::install::terminal::{ask, say};
 use crate::tools::visit::{TIMEOUT, health_pages};
 
 impl Interview<'_> {

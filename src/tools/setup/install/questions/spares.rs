@@ -1,8 +1,8 @@
 //! The question for a large group: how many of its servers are in DNS at a time.
 
 use super::{Answer, Interview, QuestionResult};
+use crate::tools::host::terminal::{ask, say};
 use crate::tools::setup::advice;
-use crate::tools::setup::install::terminal::{ask, say};
 
 impl Interview<'_> {
     /// Asks for `publish_max`. The question is left out for a small cluster, and for a site with a primary.

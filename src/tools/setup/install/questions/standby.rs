@@ -4,11 +4,11 @@ use core::net::SocketAddr;
 
 use super::{Answer, Interview, QuestionResult, items};
 use crate::config::Config;
+use crate::tools::host::terminal::{ask, say};
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::install::login;
 use crate::tools::setup::install::remedies::NONE;
-use crate::tools::setup::install::terminal::{ask, say};
-use crate::tools::standby::{CopyFinding, copy_findings, find_site_data};
+use crate::tools::standby::{CopyFinding, copy_findings, find_site_data, restart_command};
 
 impl Interview<'_> {
     /// Asks which server is the primary, if any.
@@ -48,6 +48,20 @@ impl Interview<'_> {
             });
         }
         Ok(Answer::from_test(self.config().and_then(|config| test_data(&config))))
+    }
+
+    /// Asks how to restart the application, if a program has a file of the data open for writing.
+    pub fn ask_role_command(&mut self) -> QuestionResult {
+        let Some(proposal) = restart_command(&self.options.copy) else { return Ok(Answer::Accepted) };
+        say(
+            "\nYour application keeps its data open. A standby can restart it before it takes over, so that it reads the copy.",
+        );
+        let answer = ask(
+            r#"Command that restarts it, or "none""#,
+            if proposal.is_empty() { NONE } else { &proposal },
+        )?;
+        self.options.role_command = if answer.eq_ignore_ascii_case(NONE) { None } else { Some(answer) };
+        Ok(Answer::from_test(self.config().map(drop)))
     }
 }
 

@@ -5,10 +5,10 @@
 //! if the operator agrees.
 
 use super::{Install, Stop};
+use crate::tools::host::terminal::say;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::install::history::History;
 use crate::tools::setup::install::shell::command_line;
-use crate::tools::setup::install::terminal::say;
 use crate::tools::setup::install::{include, setup_folder, web};
 use crate::tools::setup::{apply, survey};
 use crate::tools::web::SiteEdit;

@@ -7,10 +7,10 @@
 use super::Install;
 use super::prepare::plan_request;
 use crate::text::alike;
+use crate::tools::host::terminal::say;
 use crate::tools::setup::apply::{self, StepReport};
 use crate::tools::setup::install::next_servers::{NextServers, Origin};
 use crate::tools::setup::install::preflight::Findings;
-use crate::tools::setup::install::terminal::say;
 use crate::tools::setup::install::{outcome, peers, setup_folder};
 use crate::tools::setup::plan::{self, PlanOptions};
 use crate::tools::setup::verify::Expected;

@@ -18,9 +18,9 @@ use std::path::PathBuf;
 use super::preflight::Findings;
 use super::server::LocalServer;
 use super::sources::Sources;
-use super::terminal::{self, say};
 use super::wanted::Wanted;
 use super::web::WebFiles;
+use crate::tools::host::terminal::{self, say};
 use crate::tools::setup::plan::Plan;
 use crate::tools::setup::plan::work::Work;
 

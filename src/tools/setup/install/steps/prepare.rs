@@ -5,11 +5,11 @@
 
 use super::source_file::{self, fault_message};
 use super::{Install, InstallOptions};
+use crate::tools::host::terminal::say;
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::install::history::History;
 use crate::tools::setup::install::server::LocalServer;
 use crate::tools::setup::install::sources::Sources;
-use crate::tools::setup::install::terminal::say;
 use crate::tools::setup::install::wanted::Wanted;
 use crate::tools::setup::install::web::WebFiles;
 use crate::tools::setup::install::{peers, pool_member, questions, setup_folder};

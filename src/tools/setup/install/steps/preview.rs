@@ -2,8 +2,8 @@
 
 use super::Install;
 use crate::text::alike;
+use crate::tools::host::terminal::say;
 use crate::tools::setup::install::preflight::Findings;
-use crate::tools::setup::install::terminal::say;
 use crate::tools::setup::records;
 use crate::tools::standby::{awaits_first_copy, saves_folder};
 

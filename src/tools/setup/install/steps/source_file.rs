@@ -6,9 +6,9 @@
 use std::path::{Path, PathBuf};
 
 use super::InstallOptions;
+use crate::tools::host::terminal::{self, say};
 use crate::tools::setup::facts::CONFIG;
 use crate::tools::setup::install::setup_folder;
-use crate::tools::setup::install::terminal::{self, say};
 
 /// The path of the file to install. `None` if there is no file, and the operator can be asked.
 pub fn find(options: &InstallOptions) -> Result<Option<PathBuf>, String> {

@@ -5,11 +5,11 @@
 
 use super::source_file::fault_message;
 use super::{Install, Stop};
+use crate::tools::host::terminal::say;
 use crate::tools::setup::doctor::Test;
 use crate::tools::setup::facts::{CONFIG, is_unlisted};
 use crate::tools::setup::install::preflight::Findings;
 use crate::tools::setup::install::questions::CERTIFICATE_ADVICE;
-use crate::tools::setup::install::terminal::say;
 use crate::tools::setup::install::{identity, web};
 use crate::tools::setup::plan::admission::{self, Tested, Trial};
 use crate::tools::setup::plan::work::Work;

@@ -21,7 +21,7 @@ use crate::tools::standby::disk;
 
 /// The name of the file with the [`Index`].
 pub const INDEX: &str = "index";
-/// The name of a piece that is the whole database. Version 0.9 sends and expects only this file.
+/// The name of a piece that is the whole database. A dump of the stored format 1 has only this file.
 pub const WHOLE: &str = "dump";
 /// The name of the piece with the definitions, as JSON. No table has that name, because those are quoted or qualified.
 const SCHEMA: &str = "schema";
@@ -59,6 +59,29 @@ pub struct Piece {
     pub rows: u64,
     /// Set for a table that a restart or a crash empties.
     pub is_volatile: bool,
+    /// The *checksum* of the table, which the source's database server has computed from its stored values. A load is proved
+    /// if the server here computes the same. It is empty for a piece that is no table, and in a dump of version 0.10.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub checksum: String,
+    /// The digest of the first row.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_row: Option<String>,
+}
+
+impl Piece {
+    /// A text that changes with the piece's content. If possible, it does not depend on the order of the rows.
+    pub fn identity(&self) -> &str {
+        if self.checksum.is_empty() { &self.digest } else { &self.checksum }
+    }
+
+    pub fn has_rows_of(&self, other: &Self) -> bool {
+        self.identity() == other.identity() || self.digest == other.digest
+    }
+
+    /// Whether a table with this checksum has the piece's rows, as far as the dump can tell.
+    pub fn is_proved_by(&self, checksum: &str) -> bool {
+        self.checksum.is_empty() || self.checksum == checksum
+    }
 }
 
 /// A number that a database counts up, such as a sequence or an `AUTO_INCREMENT`.
@@ -119,6 +142,11 @@ impl Index {
     /// The pieces with rows that survive a restart.
     pub fn lasting_rows(&self) -> impl Iterator<Item = &Piece> {
         self.pieces.iter().filter(|piece| piece.rows > 0 && !piece.is_volatile)
+    }
+
+    /// Those of the [`Self::lasting_rows`] that an earlier dump lacks, or has with other rows.
+    pub fn changed_since(&self, earlier: &Self) -> impl Iterator<Item = &Piece> {
+        self.lasting_rows().filter(|now| earlier.piece(&now.name).is_none_or(|was| !now.has_rows_of(was)))
     }
 
     /// The number of rows that survive a restart.

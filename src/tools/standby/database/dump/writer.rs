@@ -3,7 +3,6 @@
 //! The code for each kind of database calls [`DumpWriter::begin`] for a table, writes its rows to the [`PieceWriter`], and passes
 //! that to [`DumpWriter::end`]. The index is written last, by [`DumpWriter::finish`].
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -24,8 +23,8 @@ pub struct DumpWriter<'a> {
     /// Makes sure that the disk of a path has room for a number of bytes, or fails.
     pub make_room: MakeRoom<'a>,
     pub index: Index,
-    /// The digests of the tables' first rows, by the names of the pieces.
-    first_rows: BTreeMap<String, String>,
+    /// The pieces that the standby has already.
+    known: &'a [Piece],
 }
 
 /// Writes one piece. It stops before the disk is full, which would stop the site too.
@@ -42,8 +41,13 @@ pub struct PieceWriter<'a> {
 }
 
 impl<'a> DumpWriter<'a> {
-    pub fn new(folder: &'a Path, make_room: MakeRoom<'a>) -> Self {
-        Self { folder, make_room, index: Index::default(), first_rows: BTreeMap::new() }
+    pub fn new(folder: &'a Path, known: &'a [Piece], make_room: MakeRoom<'a>) -> Self {
+        Self { folder, make_room, index: Index::default(), known }
+    }
+
+    /// The standby's piece of this name. If the table still has its checksum, the index may list it without a file.
+    pub fn known(&self, name: &str) -> Option<&'a Piece> {
+        self.known.iter().find(|piece| piece.name == name)
     }
 
     /// Creates the file of the piece `name`.
@@ -63,10 +67,8 @@ impl<'a> DumpWriter<'a> {
     /// Adds the piece to the index.
     pub fn end(&mut self, mut writer: PieceWriter<'_>) -> Result<(), String> {
         writer.file.flush().map_err(disk::error(&writer.path))?;
-        if writer.piece.rows > 0 {
-            self.first_rows.insert(writer.piece.name.clone(), writer.first_row.text());
-        }
-        self.index.pieces.push(Piece { digest: writer.digest.text(), ..writer.piece });
+        let first_row = (writer.piece.rows > 0).then(|| writer.first_row.text());
+        self.index.pieces.push(Piece { digest: writer.digest.text(), first_row, ..writer.piece });
         Ok(())
     }
 
@@ -84,15 +86,25 @@ impl<'a> DumpWriter<'a> {
     /// Adds a *counter*, such as a sequence or an `AUTO_INCREMENT`, to the index. `table` is the table whose IDs it
     /// supplies. That table's piece must be complete, because the counter is stored with the digest of its first row.
     pub fn add_counter(&mut self, name: &str, value: u64, table: Option<&str>) {
-        let first_row = table.and_then(|table| self.first_rows.get(table)).cloned();
+        let first_row = table.and_then(|table| self.index.piece(table)?.first_row.clone());
         self.index.counters.insert(name.into(), Counter { value, first_row, reuses_numbers: false });
     }
 
     /// Notes that a restart or a crash empties this table.
     pub fn note_volatile(&mut self, table: &str) {
-        if let Some(piece) = self.index.pieces.iter_mut().find(|piece| piece.name == table) {
+        if let Some(piece) = self.piece(table) {
             piece.is_volatile = true;
         }
+    }
+
+    pub fn note_checksum(&mut self, table: &str, checksum: String) {
+        if let Some(piece) = self.piece(table) {
+            piece.checksum = checksum;
+        }
+    }
+
+    fn piece(&mut self, name: &str) -> Option<&mut Piece> {
+        self.index.pieces.iter_mut().rfind(|piece| piece.name == name)
     }
 
     /// Writes the index, which completes the dump.

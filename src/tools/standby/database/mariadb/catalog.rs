@@ -10,8 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::client::{Client, Row, Version, identifier, literal};
 use super::definitions::{self, ListedObject};
 use super::schema::{self, Kind, Object, Table};
-use super::{columns, statements};
-use crate::tools::standby::database::applied::Fingerprints;
+use super::{columns, constants, statements};
 use crate::tools::standby::state::BIRTHS_MAX;
 
 /// The queries that list the database's defaults, tables, columns, views, routines, triggers and events.
@@ -23,7 +22,7 @@ const LISTS: [&str; 7] = [
     "SELECT default_character_set_name, default_collation_name FROM information_schema.schemata WHERE schema_name = DATABASE()",
     "SELECT table_name, table_type, engine, table_comment = 'VIEW', create_time FROM information_schema.tables
         WHERE table_schema = DATABASE() ORDER BY BINARY table_name",
-    "SELECT table_name, column_name, data_type, extra, generation_expression FROM information_schema.columns
+    "SELECT table_name, column_name, data_type, extra, generation_expression, character_set_name FROM information_schema.columns
         WHERE table_schema = DATABASE() ORDER BY ordinal_position",
     "SELECT table_name, view_definition FROM information_schema.views WHERE table_schema = DATABASE()",
     "SELECT routine_type, routine_name FROM information_schema.routines WHERE routine_schema = DATABASE() ORDER BY 2",
@@ -39,7 +38,7 @@ const ENGINES_WITHOUT_ROWS: [&str; 6] = ["MRG_MYISAM", "FEDERATED", "SPIDER", "C
 pub struct Catalog {
     /// The objects of the schema, in an order in which they can be created.
     pub objects: Vec<Object>,
-    /// The tables that store rows of their own.
+    /// The tables that store rows of their own, unless those are left out of the copy.
     pub tables: Vec<Table>,
     /// The next value of each table's `AUTO_INCREMENT`, unless that is 1.
     pub counters: BTreeMap<String, u64>,
@@ -62,6 +61,21 @@ pub fn read(client: &Client) -> Result<Catalog, String> {
     let definitions = definitions::read(client, &listed)?;
     catalog.objects.extend(definitions.objects);
     catalog.counters = definitions.counters;
+    let is_referenced = |table: &Table| {
+        let reference = format!(" REFERENCES {} (", table.piece());
+        let mut constraints = catalog.objects.iter().filter(|object| object.kind == Kind::Constraints);
+        constraints.any(|object| object.name != table.name && object.sql.contains(&reference))
+    };
+    catalog.tables.retain(|table| !client.omitted.has(&table.name) || is_referenced(table));
+    for object in catalog.objects.iter_mut().filter(|object| object.kind == Kind::Table) {
+        constants::restore(client, object);
+        // InnoDB keeps the words of deleted rows in a full-text index, which would grow with each load in place.
+        if object.sql.contains("\n  FULLTEXT KEY ")
+            && let Some(table) = catalog.tables.iter_mut().find(|table| table.name == object.name)
+        {
+            table.is_plain_innodb = false;
+        }
+    }
 
     let depths = view_depths(&client.database, views);
     catalog.objects.sort_by_key(|object| {
@@ -163,19 +177,6 @@ fn view_depths<'a>(database: &str, views: &'a [Row]) -> BTreeMap<&'a str, usize>
         }
     }
     depths
-}
-
-/// The checksums of these tables, by their quoted names. The server reads all rows for them, but takes no lock that
-/// blocks a reader.
-pub fn fingerprints<'a>(
-    client: &Client,
-    tables: impl Iterator<Item = &'a Table>,
-) -> Result<Fingerprints, String> {
-    let pieces = Vec::from_iter(tables.map(Table::piece));
-    let script = String::from_iter(pieces.iter().map(|table| format!("CHECKSUM TABLE {table};\n")));
-    // `DO 0` does nothing. It takes the semicolon that `query` appends.
-    let sums = client.query(&format!("{script}DO 0"))?;
-    Ok(pieces.into_iter().zip(sums.into_iter().filter_map(|mut row| row.pop())).collect())
 }
 
 /// The creation time and the name of each of the oldest tables. These *births* show whether the database was created

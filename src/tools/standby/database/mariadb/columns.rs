@@ -36,6 +36,8 @@ struct ListedColumn<'a> {
     extra: &'a str,
     /// The expression that computes the column.
     expression: &'a str,
+    /// The character set, or `NULL`.
+    character_set: &'a str,
 }
 
 /// Describes a table for the dump. Each of the `rows` has the table's name, and then the fields of a [`ListedColumn`].
@@ -45,30 +47,36 @@ pub fn describe_table(name: &str, table_type: &str, engine: &str, rows: &[&Row],
         data_type: &row[2],
         extra: &row[3],
         expression: &row[4],
+        character_set: &row[5],
     }));
     let is_versioned = table_type == "SYSTEM VERSIONED";
     let has_history = is_versioned && can_insert_history(&columns, version);
 
-    let mut dumped = Vec::new();
+    let (mut dumped, mut computed) = (Vec::new(), Vec::new());
     for column in &columns {
+        let described = Column { name: column.name.into(), kind: column.kind() };
         if !column.is_computed() || (has_history && column.is_period()) {
-            dumped.push(Column { name: column.name.into(), kind: column.kind() });
+            dumped.push(described);
+        } else if column.extra.contains("STORED") && !column.is_period() {
+            computed.push(described);
         }
     }
     // A table that declares no period columns has two hidden ones.
     if has_history && !columns.iter().any(ListedColumn::is_period) {
         dumped.extend(
-            ["row_start", "row_end"].map(|name| Column { name: name.into(), kind: ColumnKind::Text }),
+            ["row_start", "row_end"].map(|name| Column { name: name.into(), kind: ColumnKind::Timestamp }),
         );
     }
 
     Table {
         name: name.into(),
         columns: dumped,
+        computed,
         has_history,
         // A transaction can replace the rows of such a table without side effects.
         is_plain_innodb: engine == "InnoDB" && !is_versioned,
         is_in_memory: engine == "MEMORY",
+        has_snapshots: engine == "InnoDB" || engine == "ROCKSDB",
     }
 }
 
@@ -90,8 +98,12 @@ impl ListedColumn<'_> {
     fn kind(&self) -> ColumnKind {
         match self.data_type {
             "float" => ColumnKind::Float,
+            "timestamp" => ColumnKind::Timestamp,
+            "json" => ColumnKind::Json,
             data_type if BYTE_TYPES.contains(&data_type) => ColumnKind::Bytes,
-            _ => ColumnKind::Text,
+            _ if self.character_set == "NULL" || self.character_set.starts_with("utf8") => ColumnKind::Text,
+            // Not every byte of such a character set has a character in Unicode.
+            _ => ColumnKind::Bytes,
         }
     }
 }

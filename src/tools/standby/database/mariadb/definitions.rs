@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::client::{Client, identifier};
+use super::events;
 use super::schema::{Kind, Object};
 use super::statements::{self, StoredProgram};
 
@@ -45,6 +46,7 @@ pub fn read(client: &Client, listed: &[ListedObject]) -> Result<Definitions, Str
                 found.objects.push(statements::view(name, creation, collation))
             }
             (Kind::Event, [[_, mode, zone, creation, _, collation, ..]]) => {
+                let creation = &events::paused(name, creation);
                 let event =
                     StoredProgram { kind: Kind::Event, name, mode, zone: Some(zone), creation, collation };
                 found.objects.push(statements::program(event, client.server.version));

@@ -6,9 +6,13 @@
 
 mod accounts;
 mod catalog;
+mod checksum;
 mod client;
 mod columns;
+mod constants;
 mod definitions;
+mod events;
+mod json_value;
 mod load;
 mod plan;
 mod rows;
@@ -21,25 +25,24 @@ use std::io::{self, Write};
 
 use super::applied::Fingerprints;
 use super::dump::{Dump, DumpWriter, WHOLE};
-use super::interface::{Database, Load, LoadReport, RESCUE, WholeReader};
+use super::interface::{Database, Load, LoadReport, OmittedTables, RESCUE};
 use crate::config::data::DatabaseName;
 use crate::tools::standby::state::DataState;
 use client::{Client, identifier, literal};
 use schema::{Kind, NEW_PREFIX, Schema};
 
-/// In a dump that is one file, this line separates the tables from the views, triggers and routines. A standby with
-/// picored 0.9 loads the first part into a temporary database, and the second part in a new session.
-const END_OF_TABLES: &str = "-- picored: views, triggers and routines\n";
 const BINARY_LOG_ADVICE: &str = "each load would add to the binary log until the disk is full; start the database server with \
-    --skip-log-bin, or give its container MYSQL_ROOT_PASSWORD";
+    --skip-log-bin";
 
 pub struct MariaDb {
     client: Client,
 }
 
 impl MariaDb {
-    pub fn open(name: DatabaseName<'_>) -> Result<Self, String> {
-        Ok(Self { client: Client::connect(name)? })
+    pub fn open(name: DatabaseName<'_>, omitted: OmittedTables) -> Result<Self, String> {
+        let mut client = Client::connect(name)?;
+        client.omitted = omitted;
+        Ok(Self { client })
     }
 
     /// Fails if each load would be written to the binary log. Only an administrator can keep a load out of it.
@@ -80,13 +83,8 @@ impl Database for MariaDb {
     fn count_rows(&self) -> Result<u64, String> {
         let tables = catalog::read(&self.client)?.tables;
         let lasting = tables.iter().filter(|table| !table.is_in_memory);
-        let count = |table: &schema::Table| {
-            format!(
-                "SELECT COUNT(*) FROM {}{};\n",
-                table.piece(),
-                if table.has_history { " FOR SYSTEM_TIME ALL" } else { "" }
-            )
-        };
+        let count =
+            |table: &schema::Table| format!("SELECT COUNT(*) FROM {}{};\n", table.piece(), table.all_times());
         let counts = self.client.query(&format!("{}DO 0", String::from_iter(lasting.map(count))))?;
         Ok(counts.iter().filter_map(|row| row[0].parse::<u64>().ok()).sum())
     }
@@ -98,7 +96,7 @@ impl Database for MariaDb {
         dump.add_schema(&Schema { accounts, ..schema })
     }
 
-    /// Loads the single file of picored 0.9 into a temporary database, and dumps that database.
+    /// Loads the single file into a temporary database, and dumps that database.
     fn convert(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
         let file = &dump.folder.join(WHOLE);
         let scratch = self.client.for_database(&format!("{NEW_PREFIX}{}", self.client.database))?;
@@ -107,7 +105,7 @@ impl Database for MariaDb {
         (dump.make_room)(&scratch.server.data_folder, 2 * file.metadata().map_or(0, |found| found.len()))?;
         scratch.query_server(&format!("DROP DATABASE IF EXISTS {name}; CREATE DATABASE {name}"))?;
 
-        let loaded = scratch.run(&|out| io::copy(&mut File::open(file)?, out).map(drop));
+        let (_, loaded) = scratch.run(&|out| io::copy(&mut File::open(file)?, out).map(drop));
         let schema = loaded.and_then(|()| export_tables(&scratch, dump));
         scratch.query_server(&format!("DROP DATABASE {name}"))?;
 
@@ -119,10 +117,9 @@ impl Database for MariaDb {
         dump.add_schema(&schema)
     }
 
-    fn write_whole(&self, dump: &Dump, _: WholeReader, out: &mut dyn Write) -> io::Result<()> {
+    fn write_whole(&self, dump: &Dump, out: &mut dyn Write) -> io::Result<()> {
         let schema: Schema = dump.schema().map_err(io::Error::other)?;
-        let settings = schema.version.dump_settings();
-        out.write_all(settings.as_bytes())?;
+        out.write_all(schema.version.dump_settings().as_bytes())?;
 
         // The kinds are ordered as they must be created: the character set, sequences and tables come before the rows.
         for object in schema.objects.iter().filter(|object| object.kind <= Kind::Table) {
@@ -137,7 +134,6 @@ impl Database for MariaDb {
             rows::write_inserts(dump, table, &table.name, out)?;
         }
 
-        write!(out, "{END_OF_TABLES}{settings}")?;
         let mut others = schema.objects.iter().filter(|object| object.kind > Kind::Table);
         others.try_for_each(|object| out.write_all(object.sql.as_bytes()))
     }
@@ -154,13 +150,20 @@ impl Database for MariaDb {
     }
 
     fn fingerprints(&self) -> Result<Fingerprints, String> {
-        catalog::fingerprints(&self.client, catalog::read(&self.client)?.tables.iter())
+        checksum::of_all(&self.client, &catalog::read(&self.client)?.tables)
+    }
+
+    fn changed_tables(&self, earlier: &Dump, later: &Dump) -> Vec<String> {
+        let changed = later.index.changed_since(&earlier.index).map(|piece| piece.name.clone());
+        changed.filter(|table| !rows::has_only_new_transients(earlier, later, table)).collect()
     }
 
     fn load(&self, Load { dump, source, applied, make_room }: Load<'_>) -> Result<LoadReport, String> {
         self.refuse_binary_log()?;
         self.create_if_missing()?;
+        self.stop_jobs()?;
         let schema: Schema = dump.schema()?;
+        applied.scheduler = schema.scheduler;
         let accounts = if self.client.server.is_admin { schema.accounts.as_deref() } else { None };
 
         let mut lacks = match accounts {
@@ -171,18 +174,34 @@ impl Database for MariaDb {
         lacks.extend(report.lacks);
         if let Some(accounts) = accounts {
             lacks.extend(accounts::follow_rights(&self.client, accounts, applied)?);
+            lacks.extend(accounts::follow_passwords(&self.client, accounts, applied));
+        } else if schema.scheduler == Some(true)
+            && !self.client.server.is_admin
+            && !self.client.server.runs_events
+        {
+            lacks.push(
+                "the primary runs scheduled events; start the database server with --event-scheduler".into(),
+            );
         }
         if self.client.server.is_read_only {
             lacks.push("the database server here refuses the site's writes; switch read_only off".into());
         }
-        Ok(LoadReport { has_changed: report.has_changed, lacks })
+        Ok(LoadReport { lacks, ..report })
+    }
+
+    fn start_jobs(&self, starts_scheduler: bool) -> Result<(), String> {
+        events::resume(&self.client, starts_scheduler)
+    }
+
+    fn stop_jobs(&self) -> Result<(), String> {
+        events::pause(&self.client)
     }
 }
 
 /// Writes the pieces and the counters, and returns the schema without its accounts.
 fn export_tables(client: &Client, dump: &mut DumpWriter<'_>) -> Result<Schema, String> {
     let before = catalog::read(client)?;
-    rows::export(client, &before.tables, dump)?;
+    rows::export(client, &before, dump)?;
 
     // No transaction covers the definitions, so read them again, and fail if they have changed. Sequences are not compared,
     // because their definitions include their next values. The dump gets the second reading, so that no counter or sequence
@@ -205,6 +224,11 @@ fn export_tables(client: &Client, dump: &mut DumpWriter<'_>) -> Result<Schema, S
     }
     Ok(Schema {
         version: client.server.version,
+        scheduler: after
+            .objects
+            .iter()
+            .any(|object| object.kind == Kind::Event)
+            .then_some(client.server.runs_events),
         objects: after.objects,
         tables: after.tables,
         accounts: None,

@@ -24,6 +24,8 @@ pub struct Schema {
     pub tables: Vec<Table>,
     /// The accounts that the database needs. `None` if the server that made the dump was not allowed to read them.
     pub accounts: Option<Vec<Account>>,
+    /// If the database has events: whether the server's scheduler runs.
+    pub scheduler: Option<bool>,
 }
 
 /// A part of the schema that can be created and removed by itself, such as a table or a view.
@@ -65,12 +67,18 @@ pub struct Table {
     pub name: String,
     /// The columns whose values are stored, and not computed.
     pub columns: Vec<Column>,
+    /// The columns whose values were computed when the row was written.
+    #[serde(default)]
+    pub computed: Vec<Column>,
     /// Set if the dump includes the old rows that a system-versioned table keeps.
     pub has_history: bool,
-    /// Set for an InnoDB table without triggers or history. A transaction can replace its rows without side effects.
+    /// Set for an InnoDB table without triggers, history or a full-text index. A transaction can replace its rows without side effects.
     pub is_plain_innodb: bool,
     /// Set if a restart empties it.
     pub is_in_memory: bool,
+    /// Set if its engine has transactions, so that a snapshot covers it.
+    #[serde(skip)]
+    pub has_snapshots: bool,
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -84,10 +92,14 @@ pub struct Column {
 pub enum ColumnKind {
     /// As text. This includes numbers and dates.
     Text,
-    /// As binary strings.
+    /// As binary strings. This includes text in another character set than UTF-8.
     Bytes,
     /// A `FLOAT`, which is read as a `DOUBLE`, because the server would print only six of its digits.
     Float,
+    /// A `TIMESTAMP`, whose text depends on the session's time zone.
+    Timestamp,
+    /// MySQL's `JSON`, whose numbers may have more digits than its parser keeps.
+    Json,
 }
 
 impl Definition for Object {
@@ -113,6 +125,11 @@ impl Table {
     /// The name of the table's piece, which is also its quoted name in a statement.
     pub fn piece(&self) -> String {
         identifier(&self.name)
+    }
+
+    /// What follows the table's name in a query for all its rows. The old rows of a system-versioned table must be asked for.
+    pub fn all_times(&self) -> &'static str {
+        if self.has_history { " FOR SYSTEM_TIME ALL" } else { "" }
     }
 }
 

@@ -12,8 +12,8 @@ use std::io::{self, Write};
 
 use super::client::identifier;
 use super::plan::LoadPlan;
-use super::rows;
 use super::schema::{Kind, NEW_PREFIX, OLD_PREFIX};
+use super::{checksum, rows};
 use crate::tools::standby::database::dump::Dump;
 
 /// The setting that keeps the wait for a table's lock short, because a waiting statement holds up the readers behind it.
@@ -21,20 +21,23 @@ const SHORT_WAIT: &str = "SET lock_wait_timeout = 2;\n";
 
 /// Writes the script that replaces the rows in place, or fills the new tables. Readers do not see the new tables yet.
 /// `cleanup` removes what an interrupted load has left behind.
+///
+/// The script prints an empty line before it fills the first table, and each table's checksum once that is filled. It does so
+/// inside the transaction, so that no write on this server can change the checksum.
 pub fn write_rows(plan: &LoadPlan<'_>, cleanup: &str, out: &mut dyn Write) -> io::Result<()> {
     write!(out, "{SHORT_WAIT}{cleanup}")?;
     write_definitions(plan, out)?;
 
     // If the script breaks off, it lacks its `COMMIT`, and no row changes.
-    out.write_all(b"SET autocommit = 0;\n")?;
+    out.write_all(b"SET autocommit = 0; SELECT '';\n")?;
     for table in &plan.refilled {
-        match plan.rebuilt.iter().position(|rebuilt| rebuilt.name == table.name) {
-            Some(position) => rows::write_inserts(plan.dump, table, &temporary_name(position), out)?,
-            None => {
-                writeln!(out, "DELETE FROM {};", table.piece())?;
-                rows::write_inserts(plan.dump, table, &table.name, out)?;
-            }
+        let rebuilt = plan.rebuilt.iter().position(|rebuilt| rebuilt.name == table.name);
+        let target = rebuilt.map_or_else(|| table.name.clone(), temporary_name);
+        if rebuilt.is_none() {
+            writeln!(out, "DELETE FROM {};", table.piece())?;
         }
+        rows::write_inserts(plan.dump, table, &target, out)?;
+        writeln!(out, "{} LOCK IN SHARE MODE;", checksum::select(table, &target))?;
     }
     out.write_all(b"COMMIT;\n")
 }

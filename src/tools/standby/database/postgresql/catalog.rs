@@ -1,32 +1,39 @@
 //! Reads what this server's database has now, without changing it.
 //!
 //! The primary needs that for its dump, and a standby to find out what a load must change. An *entry* is pg_dump's SQL for
-//! one object. A *fingerprint* is a short text that changes whenever a table's rows do.
+//! one object.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
 use super::client::Client;
 use super::reader;
 use super::role_queries::SETTING;
-use super::schema::{DATABASE, Entry, LARGE_OBJECTS, SEQUENCES};
+use super::schema::{DATABASE, Entry};
 use crate::tools::host::program;
-use crate::tools::standby::database::applied::Fingerprints;
 use crate::tools::standby::state::BIRTHS_MAX;
 
 /// The options of each run of pg_dump. Tablespaces are left out, because they are folders of one server. Subscriptions
 /// are left out, because the standby's would compete with the primary's for the same replication slots.
 pub const DUMP_OPTIONS: [&str; 3] = ["--no-password", "--no-tablespaces", "--no-subscriptions"];
 
-/// The tables and materialized views that have rows of their own, each with its name as pg_dump writes it.
-const RELATIONS: &str = "SELECT c.oid::bigint AS oid, format('%I.%I', nspname, relname) AS name, relkind = 'm' AS is_view,
-        relpersistence = 'u' AS is_unlogged, pg_total_relation_size(c.oid) AS bytes
-    FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+/// The tables and materialized views that have rows of their own, with the fields of a [`Relation`].
+///
+/// The hash of an enum's value differs on each server, so a row may belong into another partition there. A partitioned table
+/// with such a hash anywhere in it is a *tree*, which is copied as a whole.
+const RELATIONS: &str = "WITH trees AS (SELECT pg_partition_root(partrelid)::oid AS root FROM pg_partitioned_table WHERE partstrat = 'h'
+        AND EXISTS (SELECT FROM pg_opclass o WHERE o.oid = ANY (partclass) AND opcname = 'enum_ops'))
+    SELECT c.oid::bigint AS oid, c.oid::regclass::text AS name, relname AS short_name, relkind = 'm' AS is_view,
+        relpersistence = 'u' AS is_unlogged, pg_total_relation_size(c.oid) AS bytes, piece::regclass::text,
+        (SELECT string_agg(quote_ident(attname), ', ' ORDER BY attnum) FROM pg_attribute
+         WHERE attrelid = piece AND attnum > 0 AND NOT attisdropped AND attgenerated = '') AS columns,
+        (SELECT extcondition[array_position(extconfig, c.oid)] FROM pg_extension WHERE c.oid = ANY (extconfig)) AS filter,
+        EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e') AS is_in_extension,
+        EXISTS (SELECT FROM pg_constraint WHERE confrelid = c.oid AND conrelid <> c.oid) AS is_referenced
+    FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace,
+        COALESCE((SELECT min(root) FROM trees WHERE root = pg_partition_root(c.oid)), c.oid) piece
     WHERE relkind IN ('r', 'm') AND relispopulated AND nspname !~ '^pg_' AND nspname <> 'information_schema' ORDER BY c.oid";
-/// The SQL expression for a table's fingerprint. Any insertion, update or deletion changes the number of rows, or the
-/// sum of their `xmin`, which is the ID of the transaction that wrote a row.
-const FINGERPRINT: &str = "count(*) || ' ' || COALESCE(sum(xmin::text::bigint), 0)";
 /// Lists the sequences that only count up, each with the table whose IDs it supplies.
 const COUNTERS: &str = "SELECT seqrelid::regclass::text AS name, GREATEST(pg_sequence_last_value(seqrelid), 0) AS value,
         (SELECT min(refobjid::regclass::text) FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = seqrelid
@@ -61,7 +68,20 @@ const DATABASE_STATEMENTS: &str = r#"WITH here AS (SELECT oid, datdba, datacl FR
 #[derive(Deserialize)]
 pub struct Relation {
     pub oid: u32,
+    /// Its qualified name, as pg_dump writes it.
     pub name: String,
+    short_name: String,
+    /// The name of the piece with its rows. That is its own name, or that of its tree.
+    pub piece: String,
+    /// The columns that a load fills, with commas between them. `None` if there are none.
+    pub columns: Option<String>,
+    /// The `WHERE` clause for the rows that an extension wants dumped from its table.
+    pub filter: Option<String>,
+    is_in_extension: bool,
+    is_referenced: bool,
+    /// Set if `copy` leaves its rows out.
+    #[serde(skip)]
+    pub is_omitted: bool,
     pub is_view: bool,
     /// Set for an `UNLOGGED` table, which a crash empties.
     pub is_unlogged: bool,
@@ -96,7 +116,29 @@ pub fn settings(client: &Client) -> Result<ServerSettings, String> {
 }
 
 pub fn relations(client: &Client) -> Result<Vec<Relation>, String> {
-    client.rows(RELATIONS)
+    let mut relations: Vec<Relation> = client.rows(RELATIONS)?;
+    for relation in &mut relations {
+        // A materialized view without rows could not even be read.
+        let is_named = client.omitted.has(&relation.name) || client.omitted.has(&relation.short_name);
+        relation.is_omitted =
+            is_named && !relation.is_referenced && !relation.is_view && !relation.is_in_tree();
+    }
+    Ok(relations)
+}
+
+/// The names of the pieces with the rows of these relations.
+pub fn pieces(relations: &[Relation]) -> BTreeSet<&str> {
+    relations.iter().filter(|relation| relation.is_copied()).map(|relation| &*relation.piece).collect()
+}
+
+impl Relation {
+    pub fn is_copied(&self) -> bool {
+        !self.is_omitted && (!self.is_in_extension || self.filter.is_some())
+    }
+
+    pub fn is_in_tree(&self) -> bool {
+        self.piece != self.name
+    }
 }
 
 pub fn sequences(client: &Client) -> Result<Vec<Sequence>, String> {
@@ -111,29 +153,6 @@ pub fn births(settings: &ServerSettings, relations: &[Relation]) -> Vec<String> 
         .take(BIRTHS_MAX)
         .map(|relation| format!("{}/{}", settings.system_id, relation.oid))
         .collect()
-}
-
-/// The fingerprints of these relations, of the large objects and of the sequences.
-pub fn fingerprints<'a>(
-    client: &Client,
-    relations: impl Iterator<Item = &'a Relation>,
-) -> Result<Fingerprints, String> {
-    let mut names = vec![LARGE_OBJECTS];
-    let mut script = format!(
-        "SELECT (SELECT {FINGERPRINT} FROM pg_largeobject) || ' ' || (SELECT {FINGERPRINT} FROM pg_largeobject_metadata);\n"
-    );
-    for Relation { oid, name, .. } in relations {
-        names.push(name);
-        script += &format!("SELECT '{oid} ' || {FINGERPRINT} FROM ONLY {name};\n");
-    }
-
-    let said = client.query(&script)?;
-    let mut prints =
-        BTreeMap::from_iter(names.into_iter().map(String::from).zip(said.lines().map(String::from)));
-    // The sequences get a constant fingerprint, so a change here never causes a load. A sequence that has moved ahead
-    // here does no harm, and each load sets all sequences anyway.
-    prints.insert(SEQUENCES.into(), String::new());
-    Ok(prints)
 }
 
 /// The entries of this server's schema, with their dependencies. The plain output of pg_dump lacks those, so this makes

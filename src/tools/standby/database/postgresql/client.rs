@@ -1,5 +1,6 @@
 //! Runs PostgreSQL's tools: on the host as the user `postgres`, and in a container as the image's superuser.
 
+use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Output};
 
@@ -7,8 +8,10 @@ use serde::de::DeserializeOwned;
 
 use crate::config::data::DatabaseName;
 use crate::encoding::json;
+use crate::tools::host::dialogue::Dialogue;
 use crate::tools::host::program::{self, Input};
 use crate::tools::host::users;
+use crate::tools::standby::database::OmittedTables;
 use crate::tools::standby::docker;
 
 /// The script that runs a tool in a container as the superuser, whom the official image names in its variables.
@@ -17,12 +20,22 @@ const LOGIN_IN_CONTAINER: &str = r#"user=$(value POSTGRES_USER); PGUSER=${user:-
 /// The statements that begin each session. The database's owner can give it default settings, so these statements
 /// override the ones that would affect a dump or a load.
 const SESSION: &str = "SET search_path = ''; SET standard_conforming_strings = on; SET client_min_messages = error; \
-    SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET row_security = off; SET ROLE NONE;\n";
+    SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET row_security = off; SET ROLE NONE;
+    DO $$ BEGIN PERFORM set_config(name, '0', false) FROM pg_settings WHERE name IN ('transaction_timeout', 'idle_session_timeout'); END $$;
+    SET DateStyle = ISO; SET IntervalStyle = postgres; SET extra_float_digits = 3; SET TimeZone = UTC; SET bytea_output = hex;\n";
+
+/// The statement that lets a function find others without their namespace, as it does for the site. PostgreSQL looks into the
+/// functions of a table's indexes whenever it plans a query. After it, our own functions need `pg_catalog.` unless their arguments
+/// have exactly the declared types.
+pub const SITE_PATH: &str = "DO $$ BEGIN PERFORM set_config('search_path', (
+    SELECT string_agg(quote_ident(nspname::text), ', ' ORDER BY nspname <> 'public', nspname) FROM pg_namespace
+    WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'), false); END $$;\n";
 
 /// The way to one database.
 pub struct Client {
     pub database: String,
     pub container: Option<String>,
+    pub omitted: OmittedTables,
     /// The user `postgres` of the host. `None` if the database is in a container.
     host_user: Option<users::User>,
 }
@@ -32,17 +45,22 @@ pub struct ScriptError {
     /// PostgreSQL's error code, the SQLSTATE. `None` if psql has printed none, as when it cannot connect.
     pub code: Option<String>,
     pub text: String,
+    /// What the script has printed before the error.
+    pub printed: String,
 }
 
 impl Client {
-    pub fn new(DatabaseName { name, container }: DatabaseName<'_>) -> Result<Self, String> {
+    pub fn new(
+        DatabaseName { name, container }: DatabaseName<'_>,
+        omitted: OmittedTables,
+    ) -> Result<Self, String> {
         let host_user = match container {
             Some(_) => None,
             None => Some(users::find("postgres").ok_or(
                 "there is no user postgres; install PostgreSQL here, or name its container as in \"postgresql:NAME@CONTAINER\"",
             )?),
         };
-        Ok(Self { database: name.into(), container: container.map(Into::into), host_user })
+        Ok(Self { database: name.into(), container: container.map(Into::into), omitted, host_user })
     }
 
     /// Builds the command for one of PostgreSQL's programs, such as `psql`, in the container or on the host.
@@ -81,17 +99,27 @@ impl Client {
         self.run_in(&self.database, script)
     }
 
-    fn run_in(&self, database: &str, script: Input<'_>) -> Result<String, ScriptError> {
+    /// Begins a session in this database, which ends at its first error.
+    pub fn begin(&self) -> Result<Dialogue, String> {
+        let session = Dialogue::start("psql", &mut self.psql(&self.database))?;
+        session.say(format!("{SESSION}SET client_encoding = 'UTF8';\n"));
+        Ok(session)
+    }
+
+    fn psql(&self, database: &str) -> Command {
         let mut psql = self.tool("psql");
         psql.args(["--no-psqlrc", "--no-password", "--quiet", "--tuples-only", "--no-align"]);
         psql.args(["--set=ON_ERROR_STOP=1", "--set=VERBOSITY=verbose", "--dbname", database]);
+        psql
+    }
 
-        let output =
-            program::feed(&mut psql, &|out| out.write_all(SESSION.as_bytes()).and_then(|()| script(out)));
+    fn run_in(&self, database: &str, script: Input<'_>) -> Result<String, ScriptError> {
+        let input = |out: &mut dyn Write| out.write_all(SESSION.as_bytes()).and_then(|()| script(out));
+        let output = program::feed(&mut self.psql(database), &input);
         match output {
             Ok(output) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into()),
             Ok(output) => Err(ScriptError::of(&output)),
-            Err(text) => Err(ScriptError { code: None, text }),
+            Err(text) => Err(ScriptError { code: None, text, printed: String::new() }),
         }
     }
 }
@@ -102,10 +130,13 @@ impl ScriptError {
     fn of(output: &Output) -> Self {
         let said = String::from_utf8_lossy(&output.stderr);
         let mut errors = said.lines().filter_map(|line| line.split_once(":  ")?.1.split_once(": "));
+        let printed = String::from_utf8_lossy(&output.stdout).into();
 
         match errors.find(|(code, _)| is_sqlstate(code)) {
-            Some((code, text)) => Self { code: Some(code.into()), text: format!("PostgreSQL: {text}") },
-            None => Self { code: None, text: program::failure("psql", output) },
+            Some((code, text)) => {
+                Self { code: Some(code.into()), text: format!("PostgreSQL: {text}"), printed }
+            }
+            None => Self { code: None, text: program::failure("psql", output), printed },
         }
     }
 }

@@ -2,15 +2,14 @@
 //!
 //! A *piece* is a file with the rows of one table, and an *entry* is pg_dump's SQL for one object. *Births* are values that
 //! change when the database or a table is created anew. A *lack* is something that this server would miss as the primary.
-//!
-//! The rows of a materialized view are not sent. Its piece has only a *stamp*, a text that changes when the primary refreshes
-//! the view. A standby that sees a new stamp refreshes its own.
 
 mod catalog;
 mod client;
 mod dump_text;
+mod export;
 mod lexer;
 mod load;
+mod measure;
 mod migration;
 mod reader;
 mod role_queries;
@@ -25,13 +24,12 @@ use std::io::{self, BufReader, Write};
 
 use super::applied::Fingerprints;
 use super::dump::{Dump, DumpWriter, WHOLE};
-use super::interface::{Database, Load, LoadReport, RESCUE, WholeReader};
+use super::interface::{Database, Load, LoadReport, OmittedTables, RESCUE};
 use crate::config::data::DatabaseName;
 use crate::tools::host::program;
 use crate::tools::standby::disk;
 use crate::tools::standby::state::DataState;
-use client::{Client, literal};
-use reader::DumpContents;
+use client::{Client, SITE_PATH, literal};
 use schema::{Entry, Filling, Schema};
 
 pub struct PostgreSql {
@@ -39,11 +37,11 @@ pub struct PostgreSql {
 }
 
 impl PostgreSql {
-    pub fn open(name: DatabaseName<'_>) -> Result<Self, String> {
+    pub fn open(name: DatabaseName<'_>, omitted: OmittedTables) -> Result<Self, String> {
         if name.container.is_none() {
             program::require("pg_dump", "postgresql-client")?;
         }
-        Ok(Self { client: Client::new(name)? })
+        Ok(Self { client: Client::new(name, omitted)? })
     }
 
     /// Whether the database exists. It fails if the server does not answer.
@@ -51,23 +49,6 @@ impl PostgreSql {
         let select = format!("SELECT 1 FROM pg_database WHERE datname = {};", literal(&self.client.database));
         // If we can connect to it, it exists. Otherwise ask in `template1`, which every server has.
         Ok(self.client.query("").is_ok() || !self.client.query_in("template1", &select)?.is_empty())
-    }
-
-    /// Runs pg_dump, and writes its data into `dump` as pieces. Returns the rest, such as the schema.
-    fn run_pg_dump(&self, encoding: &str, dump: &mut DumpWriter<'_>) -> Result<DumpContents, String> {
-        let mut pg_dump = self.client.tool("pg_dump");
-        pg_dump.args(catalog::DUMP_OPTIONS).args(["--encoding", encoding, &self.client.database]);
-
-        let mut contents = DumpContents::default();
-        let output = program::stream(&mut pg_dump, &|_| Ok(()), &mut |text| {
-            contents = reader::read_dump(text, dump)?;
-            Ok(())
-        })?;
-        if output.status.success() && contents.is_complete {
-            Ok(contents)
-        } else {
-            Err(program::failure("pg_dump", &output))
-        }
     }
 }
 
@@ -95,9 +76,9 @@ impl Database for PostgreSql {
     }
 
     fn count_rows(&self) -> Result<u64, String> {
-        let mut script = String::new();
+        let mut script = String::from(SITE_PATH);
         for table in
-            catalog::relations(&self.client)?.iter().filter(|found| !found.is_view && !found.is_unlogged)
+            catalog::relations(&self.client)?.iter().filter(|found| found.is_copied() && !found.is_unlogged)
         {
             script += &format!("SELECT count(*) FROM ONLY {};\n", table.name);
         }
@@ -107,15 +88,12 @@ impl Database for PostgreSql {
     fn export(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
         let client = &self.client;
         let (settings, relations) = (catalog::settings(client)?, catalog::relations(client)?);
-        // Take the stamps before the dump. If a view is refreshed during the dump, the next dump then has another stamp, and
-        // the standby does not miss that refresh.
-        let stamps = catalog::fingerprints(client, relations.iter().filter(|relation| relation.is_view))?;
 
         // Dump in UTF-8. The exception is SQL_ASCII, which may hold any bytes and so cannot be converted.
         let encoding = if settings.encoding == "SQL_ASCII" { "SQL_ASCII" } else { "UTF8" };
-        let mut contents = self.run_pg_dump(encoding, dump)?;
-        contents.schema.entries.push(catalog::database_entry(client)?);
-        contents.schema.roles = Some(roles::read(client)?);
+        let mut schema = export::run(client, &relations, encoding, dump)?;
+        schema.entries.push(catalog::database_entry(client)?);
+        schema.roles = Some(roles::read(client)?);
 
         // Add the facts by which a standby notices lost data. A crash empties an unlogged table, so that is no loss.
         for sequence in catalog::sequences(client)? {
@@ -127,8 +105,8 @@ impl Database for PostgreSql {
         let tables = relations.iter().filter(|relation| !relation.is_view);
         dump.index.table_births = tables.map(|table| (table.name.clone(), table.oid.to_string())).collect();
         dump.index.births = catalog::births(&settings, &relations);
-        contents.schema.server_encoding = Some(settings.encoding);
-        add_schema(contents, &stamps, dump)
+        schema.server_encoding = Some(settings.encoding);
+        dump.add_schema(&schema)
     }
 
     fn convert(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
@@ -138,26 +116,33 @@ impl Database for PostgreSql {
         if !contents.is_complete {
             return Err(format!("{} is incomplete", file.display()));
         }
-        // The single file of picored 0.9 does not tell when a view was refreshed. Its digest serves as every view's
-        // stamp, so any change to the database refreshes them all.
-        let stamp = super::dump::digest_of(file)?;
-        let stamps = contents.views_to_refresh.iter().map(|view| (view.clone(), stamp.clone())).collect();
-        add_schema(contents, &stamps, dump)
+        let mut schema = contents.schema;
+        for view in contents.views_to_refresh {
+            dump.add_text(&view, "")?;
+            schema.fillings.insert(view, Filling::Refresh);
+        }
+        dump.add_schema(&schema)
     }
 
-    fn write_whole(&self, dump: &Dump, reader: WholeReader, out: &mut dyn Write) -> io::Result<()> {
+    /// The file refreshes the materialized views from the tables, in the order of their creation.
+    fn write_whole(&self, dump: &Dump, out: &mut dyn Write) -> io::Result<()> {
         let schema: Schema = dump.schema().map_err(io::Error::other)?;
-        let pieces = Vec::from_iter(dump.index.data());
         // Some entries, such as indexes, are created after the rows.
         let (late, early): (Vec<&Entry>, _) = schema.entries.iter().partition(|entry| entry.follows_rows);
 
-        out.write_all(transaction::DUMP_SETTINGS.as_bytes())?;
+        write!(out, "{}{}", transaction::DUMP_SETTINGS, schema.search_path())?;
         early.iter().try_for_each(|entry| writeln!(out, "{}", migration::creation(entry)))?;
-        let is_in_transaction = reader == WholeReader::Version0_9;
-        transaction::write_rows(dump, &schema, &pieces, is_in_transaction, out)?;
+        transaction::write_relaxed(out, &|out| {
+            dump.index.data().try_for_each(|piece| transaction::write_rows(dump, &schema, piece, false, out))
+        })?;
         late.iter().try_for_each(|entry| writeln!(out, "{}", entry.sql))?;
-        transaction::views(&schema, &pieces)
-            .try_for_each(|view| writeln!(out, "REFRESH MATERIALIZED VIEW {view};"))
+
+        // The tables may have changed since the last refresh, so that the view's query fails. That must not end the load.
+        writeln!(out, "\\set ON_ERROR_STOP 0")?;
+        let is_view =
+            |name: &&str| matches!(schema.fillings.get(*name), Some(Filling::View | Filling::Refresh));
+        let mut views = dump.index.data().map(|piece| &*piece.name).filter(is_view);
+        views.try_for_each(|view| writeln!(out, "REFRESH MATERIALIZED VIEW {view};"))
     }
 
     fn rescue_commands(&self, file: &str) -> String {
@@ -172,7 +157,7 @@ impl Database for PostgreSql {
     }
 
     fn fingerprints(&self) -> Result<Fingerprints, String> {
-        catalog::fingerprints(&self.client, catalog::relations(&self.client)?.iter())
+        measure::fingerprints(&self.client, &catalog::relations(&self.client)?)
     }
 
     fn load(&self, load: Load<'_>) -> Result<LoadReport, String> {
@@ -181,7 +166,7 @@ impl Database for PostgreSql {
             Some(roles) => roles::follow(&self.client, roles, load.applied)?,
             None => Vec::new(),
         };
-        let has_changed = load::run(&self.client, &schema, load)?;
+        let report = load::run(&self.client, &schema, load)?;
 
         let (name, settings) = (&self.client.database, catalog::settings(&self.client)?);
         if settings.is_read_only {
@@ -191,21 +176,6 @@ impl Database for PostgreSql {
             let own = settings.encoding;
             lacks.push(format!("the database {name} is in {own} here, and in {encoding} on the primary; create it again with that encoding"));
         }
-        Ok(LoadReport { has_changed, lacks })
+        Ok(LoadReport { lacks, ..report })
     }
-}
-
-/// Adds the schema to the dump, and a piece for each materialized view. `stamps` has a text for each such view, which changes
-/// when the view is refreshed.
-fn add_schema(
-    contents: DumpContents,
-    stamps: &Fingerprints,
-    dump: &mut DumpWriter<'_>,
-) -> Result<(), String> {
-    let mut schema = contents.schema;
-    for view in contents.views_to_refresh {
-        dump.add_text(&view, stamps.get(&view).map_or("", String::as_str))?;
-        schema.fillings.insert(view, Filling::Refresh);
-    }
-    dump.add_schema(&schema)
 }

@@ -108,7 +108,7 @@ impl<'a, 'w> DumpReader<'a, 'w> {
             self.end_entry();
             self.entry = Some(Entry { origin: core::mem::take(&mut self.origin), ..entry });
         } else if comment == LAST_COMMENT {
-            // picored 0.9 appends the database's settings after the last comment. Begin an entry that takes them.
+            // The stored format 1 has the database's settings after the last comment. Begin an entry that takes them.
             self.end_entry();
             self.entry = Some(Entry { kind: DATABASE.into(), ..Entry::default() });
             self.contents.is_complete = true;

@@ -27,7 +27,7 @@ pub const ROLES: &str = "WITH RECURSIVE here AS (SELECT oid, datdba FROM pg_data
         UNION SELECT 10::oid
         UNION SELECT setrole FROM pg_db_role_setting, here WHERE setdatabase = here.oid
         UNION SELECT member FROM pg_auth_members JOIN needed ON roleid = id)
-    SELECT rolname AS name, POWERS AS powers, VITAL AS settings,
+    SELECT rolname AS name, POWERS AS powers, VITAL AS settings, CASE WHEN NOT rolsuper THEN rolpassword END AS password,
         format('CREATE ROLE %I %s %s %s CONNECTION LIMIT %s PASSWORD %L %s;', rolname,
             CASE WHEN rolcanlogin THEN 'LOGIN' END, CASE WHEN NOT rolinherit THEN 'NOINHERIT' END, CASE WHEN rolcreatedb THEN 'CREATEDB' END,
             rolconnlimit, CASE WHEN NOT rolsuper THEN rolpassword END, 'VALID UNTIL ' || quote_literal(rolvaliduntil))

@@ -1,7 +1,7 @@
 //! The roles that a database needs. A standby creates those that it lacks, but gives none of them power over the whole server.
 //!
 //! If the standby already has a role, its password and settings are left as they are, because the application there may
-//! depend on them.
+//! depend on them. Once the password changes on the source, the standby takes the new one.
 //!
 //! The *source* is the server that gives the copy. What the standby does not change by itself becomes a *lack*: a sentence
 //! that tells the operator what to run. `role_queries.rs` has the SQL that lists the roles.
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::client::{Client, identifier};
+use super::client::{Client, identifier, literal};
 use super::role_queries::{self, OWN_ROLES, ROLES};
 use crate::tools::standby::database::applied::Applied;
 
@@ -23,6 +23,8 @@ pub struct Role {
     /// `search_path TO 'shop'`.
     #[serde(default)]
     settings: BTreeMap<String, String>,
+    /// The hash of its password. That of a superuser is never copied.
+    password: Option<String>,
     /// The statements that create the role without its `powers`.
     creation: String,
     /// The roles that it is a member of, quoted where necessary.
@@ -51,6 +53,12 @@ pub fn follow(client: &Client, source: &[Role], applied: &mut Applied) -> Result
             None => creations += &role.creation,
             Some(here) => lacks.extend(settings_lack(role, here)),
         }
+        if let Some(password) = &role.password
+            && here.is_some_and(|here| here.powers.is_empty())
+            && applied.has_other_password(&role.name, password)
+        {
+            grants += &format!("ALTER ROLE {name} PASSWORD {};\n", literal(password));
+        }
         if lacks_powers(role, here.copied()) {
             let powers = &role.powers;
             lacks.push(format!("the role {name} is no {powers} here; in psql, run `ALTER ROLE {name} {powers}`, and set its password"));
@@ -71,6 +79,9 @@ pub fn follow(client: &Client, source: &[Role], applied: &mut Applied) -> Result
     }
     if !creations.is_empty() || !grants.is_empty() {
         client.query(&format!("BEGIN READ WRITE;\n{creations}\n{grants}COMMIT;"))?;
+    }
+    for role in source {
+        applied.note_password(&role.name, role.password.as_deref().unwrap_or_default());
     }
 
     revoke_ended_memberships(client, source, applied);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::client::identifier;
 use super::roles::Role;
 use crate::tools::standby::database::applied::Definition;
 
@@ -29,6 +30,8 @@ pub struct Schema {
     pub fillings: BTreeMap<String, Filling>,
     /// The roles that the database needs. `None` if version 0.9 has made the dump.
     pub roles: Option<Vec<Role>>,
+    /// The checksum of the large objects. It is not that of their piece, which also has their owners and rights.
+    pub large_objects: Option<String>,
 }
 
 /// An entry of pg_dump's table of contents, which creates or changes one object.
@@ -68,9 +71,20 @@ pub enum Filling {
     Copy(String),
     /// The piece consists of SQL statements, which are run.
     Statements,
-    /// The piece stands for a materialized view, which the standby refreshes itself. It has no rows, only a short text
-    /// that changes whenever the primary refreshes the view.
+    /// The piece has the rows of a materialized view.
+    View,
+    /// In a dump of version 0.10: the piece stands for a materialized view, which is refreshed from the tables.
     Refresh,
+}
+
+impl Schema {
+    /// The statement that lets a function find others without their namespace, as it does on the primary. A load runs the
+    /// functions of indexes, constraints and generated columns.
+    pub fn search_path(&self) -> String {
+        let namespaces = self.entries.iter().filter(|entry| entry.kind == "SCHEMA");
+        let names = String::from_iter(namespaces.map(|entry| format!(", {}", identifier(&entry.name))));
+        format!("SET search_path = public{names};\n")
+    }
 }
 
 impl Definition for Entry {

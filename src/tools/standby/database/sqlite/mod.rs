@@ -7,40 +7,72 @@
 //! it, so that a new file under the same name is noticed.
 
 mod client;
+mod restore;
 mod tables;
 
-use std::fs::{self, File};
+use core::time::Duration;
+use std::fs::{self, File, Metadata};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
 use super::applied::Fingerprints;
 use super::dump::{self, Dump, DumpWriter, Piece, WHOLE};
-use super::interface::{Database, Load, LoadReport, RESCUE, WholeReader};
+use super::interface::{Database, Load, LoadReport, OmittedTables, RESCUE};
+use crate::driver::disk::files;
 use crate::tools::host::program;
 use crate::tools::host::users;
 use crate::tools::standby::state::DataState;
 use crate::tools::standby::{disk, rights};
-use client::run;
+use client::{immutable, query, run};
 
 /// The endings of a database's files: the main file, its write-ahead log (WAL), the WAL's index, and the rollback
 /// journal.
 pub const ENDINGS: [&str; 4] = ["", "-wal", "-shm", "-journal"];
-/// Moves the WAL's content into the database, and truncates the WAL. Its output begins with 1 if a reader has kept it from
-/// finishing.
-const CHECKPOINT: &str = "PRAGMA wal_checkpoint(TRUNCATE);\n";
+/// The first bytes of every database.
+const MAGIC: &[u8] = b"SQLite format 3\0";
+/// The size of a database is a multiple of this.
+const PAGE_BYTES_MIN: u64 = 512;
+/// For how long after a write a database with an unusual name counts as being in use.
+const IN_USE_FOR: Duration = Duration::from_secs(3_600);
+
+/// Whether a file is a database that a program may write to, so that rsync could copy it in the middle of a write. Others, such
+/// as an uploaded map or a damaged database, are ordinary files.
+pub fn is_in_use(path: &Path, found: &Metadata) -> bool {
+    if !found.is_file() || found.len() == 0 || !found.len().is_multiple_of(PAGE_BYTES_MIN) {
+        return false;
+    }
+    let has_usual_name = path
+        .extension()
+        .is_some_and(|ending| ["db", "sqlite", "sqlite3"].iter().any(|known| ending == *known));
+    let is_recent = found.modified().is_ok_and(|time| time.elapsed().unwrap_or_default() < IN_USE_FOR);
+    let has_wal = Path::new(&format!("{}-wal", path.display())).exists();
+    if !(has_usual_name || is_recent || has_wal) {
+        return false;
+    }
+
+    files::head_of(path, MAGIC.len()).is_ok_and(|head| head.starts_with(MAGIC))
+        && !query(path, &["-readonly"], "SELECT COUNT(*) FROM sqlite_master;")
+            .is_err_and(|why| is_damage(&why))
+}
+
+/// Whether an error of SQLite says that the file is damaged.
+pub fn is_damage(error: &str) -> bool {
+    error.contains("not a database") || error.contains("malformed")
+}
 
 pub struct Sqlite {
     /// The path of the main file, with all symbolic links resolved.
     path: PathBuf,
+    omitted: OmittedTables,
 }
 
 impl Sqlite {
-    pub fn open(path: &str) -> Result<Self, String> {
+    pub fn open(path: &str, omitted: OmittedTables) -> Result<Self, String> {
         program::require("sqlite3", "sqlite3")?;
-        Ok(Self { path: disk::resolve(path)? })
+        Ok(Self { path: disk::resolve(path)?, omitted })
     }
 
     /// The path of the database's file with one of the [`ENDINGS`].
@@ -95,17 +127,20 @@ impl Sqlite {
         File::create_new(&self.path).map(drop).map_err(disk::error(&self.path))
     }
 
-    /// Replaces the database's content with the dump. It writes through SQLite, so an application may keep its connection.
-    fn restore(&self, dump: &Dump) -> Result<(), String> {
-        // Each load writes the whole database into the WAL. If the WAL cannot be truncated first, because a program
-        // keeps a transaction open, it would grow with every load.
-        if run(&self.path, &dump.folder, &[], CHECKPOINT)?.starts_with('1') {
-            let path = self.path.display();
-            return Err(format!(
-                "a program here keeps a transaction open in {path}, so its WAL would grow without end"
-            ));
-        }
-        run(&self.path, &dump.folder, &[], &format!(".restore {WHOLE}\n{CHECKPOINT}")).map(drop)
+    /// Adds the backup file in the dump's folder to the index, with its counters.
+    fn add_backup(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
+        let path = dump.folder.join(WHOLE);
+        dump.index.pieces.push(Piece {
+            name: WHOLE.into(),
+            digest: dump::digest_of(&path)?,
+            bytes: path.metadata().map_err(disk::error(&path))?.len(),
+            rows: tables::count_rows(&immutable(&path), &[], &self.omitted)?,
+            ..Piece::default()
+        });
+        // Errors are ignored: a table that needs an extension of the application may be unreadable, and must not stop the
+        // copy.
+        dump.index.counters.extend(tables::counters(&immutable(&path), &self.omitted).unwrap_or_default());
+        Ok(())
     }
 }
 
@@ -138,7 +173,7 @@ impl Database for Sqlite {
     }
 
     fn count_rows(&self) -> Result<u64, String> {
-        tables::count_rows(&self.path, &["-readonly"])
+        tables::count_rows(&self.path, &["-readonly"], &self.omitted)
     }
 
     fn export(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
@@ -151,14 +186,15 @@ impl Database for Sqlite {
         // Outside a transaction, each write would make the backup begin again.
         let script = format!("BEGIN; SELECT COUNT(*) FROM sqlite_master;\n.backup {WHOLE}\n");
         run(&self.path, dump.folder, &["-readonly"], &script)?;
-        add_backup(dump)
+        tables::empty_omitted(&dump.folder.join(WHOLE), &self.omitted)?;
+        self.add_backup(dump)
     }
 
     fn convert(&self, dump: &mut DumpWriter<'_>) -> Result<(), String> {
-        add_backup(dump)
+        self.add_backup(dump)
     }
 
-    fn write_whole(&self, dump: &Dump, _: WholeReader, out: &mut dyn Write) -> io::Result<()> {
+    fn write_whole(&self, dump: &Dump, out: &mut dyn Write) -> io::Result<()> {
         dump.copy_piece(WHOLE, out)
     }
 
@@ -173,39 +209,36 @@ impl Database for Sqlite {
         Ok([(WHOLE.into(), print)].into())
     }
 
+    fn changed_tables(&self, earlier: &Dump, later: &Dump) -> Vec<String> {
+        match [earlier, later].map(|dump| tables::digests(&dump.path(WHOLE))) {
+            [Ok(earlier), Ok(later)] => later
+                .into_iter()
+                .filter(|(name, digest)| earlier.get(name) != Some(digest))
+                .map(|(name, _)| name)
+                .collect(),
+            _ => vec![WHOLE.into()],
+        }
+    }
+
     fn load(&self, Load { dump, source, applied, make_room }: Load<'_>) -> Result<LoadReport, String> {
         self.adopt_rights(source)?;
         let piece = dump.index.piece(WHOLE).ok_or("the dump has no database")?;
         let has_changed = !applied.has(piece, &self.fingerprints()?);
 
+        let mut differences = Vec::new();
         if has_changed {
             // The restore writes the whole database into the WAL, and then the main file grows to its new size.
             make_room(&self.path, piece.bytes + piece.bytes.saturating_sub(self.main_size()))?;
-            self.restore(dump)?;
-            applied.note_rows(dump, self.fingerprints()?);
+            applied.pieces.clear();
+            match restore::run_and_prove(self, dump, make_room)? {
+                Some(fingerprints) => applied.note_rows(dump, fingerprints),
+                None => differences.push("the file".into()),
+            }
         }
         Ok(LoadReport {
             has_changed,
+            differences,
             lacks: rights::lacks(self.path.parent().unwrap_or(&self.path), &source.rights),
         })
     }
-}
-
-/// Adds the backup file in the dump's folder to the index, with its counters.
-fn add_backup(dump: &mut DumpWriter<'_>) -> Result<(), String> {
-    let path = dump.folder.join(WHOLE);
-    // With `immutable`, SQLite makes no journal or WAL beside the backup.
-    let uri = PathBuf::from(format!("file:{}?immutable=1", path.display()));
-
-    dump.index.pieces.push(Piece {
-        name: WHOLE.into(),
-        digest: dump::digest_of(&path)?,
-        bytes: path.metadata().map_err(disk::error(&path))?.len(),
-        rows: tables::count_rows(&uri, &[])?,
-        is_volatile: false,
-    });
-    // Errors are ignored: a table that needs an extension of the application may be unreadable, and must not stop the
-    // copy.
-    dump.index.counters.extend(tables::counters(&uri).unwrap_or_default());
-    Ok(())
 }

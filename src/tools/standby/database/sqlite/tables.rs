@@ -6,28 +6,62 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::client::query;
+use super::client::{immutable, query};
 use crate::tools::standby::crypto;
+use crate::tools::standby::database::OmittedTables;
 use crate::tools::standby::database::dump::Counter;
 
 /// Lists the tables whose rows can be counted, each with `1` if it has row IDs. It leaves out virtual and internal
 /// tables, and names with a newline. It also leaves out a `WITHOUT ROWID` table that names a collation, because only
 /// the application may have that collation, and the table cannot be read without it.
-const TABLES: &str = r#"SELECT sql NOT LIKE '%WITHOUT%ROWID%', printf('"%w"', name) FROM sqlite_master
+const TABLES: &str = r#"SELECT sql NOT LIKE '%WITHOUT%ROWID%', name FROM sqlite_master
     WHERE type = 'table' AND rootpage > 0 AND instr(name, char(10)) = 0 AND sql NOT LIKE '%COLLATE%WITHOUT ROWID%'
     AND name NOT LIKE 'sqlite\_%' ESCAPE '\'"#;
 /// Lists the counters of `AUTOINCREMENT`. It fails if no table has one.
 const SEQUENCES: &str = r#"SELECT printf('"%w"', name), seq FROM sqlite_sequence;"#;
+/// Lists the tables that a foreign key of another table points to.
+const REFERENCED: &str = r#"SELECT "table" FROM sqlite_master, pragma_foreign_key_list(name) WHERE rootpage > 0 AND "table" <> name;"#;
 
 struct SqliteTable {
+    name: String,
     quoted_name: String,
     has_row_ids: bool,
 }
 
-/// The number of rows in all tables.
-pub fn count_rows(database: &Path, options: &[&str]) -> Result<u64, String> {
+/// Deletes the rows of the omitted tables from a backup, and overwrites them.
+pub fn empty_omitted(backup: &Path, omitted: &OmittedTables) -> Result<(), String> {
     let mut script = String::new();
-    for table in tables(database, options)? {
+    if !omitted.0.is_empty() {
+        let referenced = query(&immutable(backup), &[], REFERENCED)?;
+        let is_referenced =
+            |table: &SqliteTable| referenced.lines().any(|name| name.eq_ignore_ascii_case(&table.name));
+        for table in tables(&immutable(backup), &[])?
+            .iter()
+            .filter(|table| omitted.has(&table.name) && !is_referenced(table))
+        {
+            script += &format!("DELETE FROM {};\n", table.quoted_name);
+        }
+    }
+    if script.is_empty() {
+        return Ok(());
+    }
+    query(backup, &[], &format!(".dbconfig enable_trigger off\nPRAGMA secure_delete = ON;\n{script}"))
+        .map(drop)
+}
+
+/// SQLite's own digest of each table's rows in a backup, by the table's name in small letters.
+pub fn digests(backup: &Path) -> Result<BTreeMap<String, String>, String> {
+    let listing = query(&immutable(backup), &[], ".sha3sum %\n")?;
+    let rows = listing.lines().filter_map(|line| line.split_once('|'));
+    // The counters of an omitted table change with its rows.
+    let rows = rows.filter(|(_, name)| !name.starts_with("sqlite_"));
+    Ok(rows.map(|(digest, name)| (name.into(), digest.into())).collect())
+}
+
+/// The number of rows in all tables but the omitted ones.
+pub fn count_rows(database: &Path, options: &[&str], omitted: &OmittedTables) -> Result<u64, String> {
+    let mut script = String::new();
+    for table in tables(database, options)?.iter().filter(|table| !omitted.has(&table.name)) {
         // `NOT INDEXED` avoids the indexes, which may need a collation that only the application has.
         script += &format!("SELECT COUNT(*) FROM {} NOT INDEXED;\n", table.quoted_name);
     }
@@ -36,9 +70,9 @@ pub fn count_rows(database: &Path, options: &[&str]) -> Result<u64, String> {
 }
 
 /// The counter of each table: that of `AUTOINCREMENT`, or else the highest row ID.
-pub fn counters(database: &Path) -> Result<Vec<(String, Counter)>, String> {
+pub fn counters(database: &Path, omitted: &OmittedTables) -> Result<Vec<(String, Counter)>, String> {
     let mut tables = tables(database, &[])?;
-    tables.retain(|table| table.has_row_ids);
+    tables.retain(|table| table.has_row_ids && !omitted.has(&table.name));
     let sequences = query(database, &[], SEQUENCES).unwrap_or_default();
     let sequences = BTreeMap::from_iter(sequences.lines().filter_map(|line| line.rsplit_once('|')));
 
@@ -67,5 +101,10 @@ pub fn counters(database: &Path) -> Result<Vec<(String, Counter)>, String> {
 fn tables(database: &Path, options: &[&str]) -> Result<Vec<SqliteTable>, String> {
     let listing = query(database, options, &format!("{TABLES};\n"))?;
     let rows = listing.lines().filter_map(|line| line.split_once('|'));
-    Ok(rows.map(|(flag, name)| SqliteTable { quoted_name: name.into(), has_row_ids: flag == "1" }).collect())
+    let table = |(flag, name): (&str, &str)| SqliteTable {
+        name: name.into(),
+        quoted_name: format!("\"{}\"", name.replace('"', "\"\"")),
+        has_row_ids: flag == "1",
+    };
+    Ok(rows.map(table).collect())
 }

@@ -1,7 +1,7 @@
 //! The accounts that a database needs. A standby creates those that it lacks, and gives them rights only in that database.
 //!
 //! If the standby already has an account, its password is left as it is, because the application there may depend on
-//! it.
+//! it. Once the password changes on the source, the standby takes the new one.
 //!
 //! The *source* is the server that gives the copy. It calls [`read`], and puts the result into its dump. The standby calls
 //! [`create_missing`] before the load, and [`follow_rights`] after it. `listing.rs` reads the accounts of either server.
@@ -56,10 +56,46 @@ pub fn read(client: &Client) -> Result<Vec<Account>, String> {
             // An administrator's password is never copied, so the standby gets a locked account.
             format!("CREATE USER {} ACCOUNT LOCK", account.name())
         } else {
-            client.query(&format!("{as_text}SHOW CREATE USER {}", account.name()))?.concat().concat()
+            let rows = client.query(&format!("{as_text}SHOW CREATE USER {}", account.name()))?;
+            without_default_role(&rows.first().map(|row| row.concat()).unwrap_or_default())
         };
     }
     Ok(needed)
+}
+
+/// Removes `DEFAULT ROLE …` from MySQL's statement, in which `REQUIRE` follows it. The standby may lack that role, and gives the
+/// account the role's rights directly.
+fn without_default_role(creation: &str) -> String {
+    match creation
+        .split_once(" DEFAULT ROLE ")
+        .and_then(|(start, rest)| Some((start, rest.split_once(" REQUIRE ")?.1)))
+    {
+        Some((start, rest)) => format!("{start} REQUIRE {rest}"),
+        None => creation.into(),
+    }
+}
+
+/// Takes the passwords that have changed on the source since the last load. Returns what is left for the operator to do.
+pub fn follow_passwords(client: &Client, source: &[Account], applied: &mut Applied) -> Vec<String> {
+    let mut lacks = Vec::new();
+    for account in source {
+        // The rest of the statement has the account's name, its password and its limits.
+        let Some(login) = account.creation.strip_prefix("CREATE USER ") else { continue };
+        let (key, has_password) = (account.key(), login.contains(" IDENTIFIED "));
+        if has_password
+            && applied.has_other_password(&key, login)
+            && let Err(why) = client.query(&format!("ALTER USER IF EXISTS {login}"))
+        {
+            // The error may quote the statement, with the hash of the password.
+            let code = why.split(" at line ").next().unwrap_or_default();
+            lacks.push(format!(
+                "the account {key} has a new password on the primary; set it here too ({code})"
+            ));
+        } else {
+            applied.note_password(&key, login);
+        }
+    }
+    lacks
 }
 
 /// Creates the missing accounts. Returns what is left for the operator to do.

@@ -10,7 +10,7 @@ use crate::tools::standby::docker;
 
 /// The options of the command-line client. In binary mode, a dump cannot make the client run a shell command. The `--skip`
 /// options overrule `~/.my.cnf`.
-const OPTIONS: [&str; 12] = [
+const OPTIONS: &[&str] = &[
     "--batch",
     "--quick",
     "--binary-mode",
@@ -18,7 +18,11 @@ const OPTIONS: [&str; 12] = [
     "--skip-column-names",
     "--skip-table",
     "--skip-vertical",
+    "--skip-html",
+    "--skip-xml",
     "--skip-raw",
+    "--skip-binary-as-hex",
+    "--skip-show-warnings",
     "--skip-force",
     "--skip-reconnect",
     "--default-character-set=utf8mb4",

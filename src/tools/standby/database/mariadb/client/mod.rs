@@ -8,26 +8,31 @@ mod server;
 mod text;
 
 pub use server::{DUMP_SETTINGS, Version};
-pub use text::{Row, identifier, literal};
+pub use text::{Row, identifier, literal, unescape};
 
-use std::io::{BufRead, Write};
+use std::io::Write;
 use std::process::Output;
 
 use crate::config::data::DatabaseName;
+use crate::tools::host::dialogue::Dialogue;
 use crate::tools::host::program::{self, Input};
 use crate::tools::standby::crypto;
+use crate::tools::standby::database::OmittedTables;
 use login::{CONTAINER_LOGINS, Route, host_program};
 use server::ServerFacts;
 use text::parse_row;
 
 /// The settings that keep the server's and the client's own defaults from cutting a result short.
-const NO_LIMITS: &str = "SET sql_select_limit = 18446744073709551615, sql_safe_updates = 0, sql_big_selects = 1, \
-    sql_quote_show_create = 1, autocommit = 1, net_write_timeout = 3600;\n";
+const NO_LIMITS: &str =
+    "SET sql_select_limit = 18446744073709551615, sql_safe_updates = 0, sql_big_selects = 1, \
+    sql_quote_show_create = 1, autocommit = 1, net_write_timeout = 3600, wait_timeout = 28800;
+    SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ;\n";
 
 /// The way to one database, with a login that is known to work.
 pub struct Client {
     pub database: String,
     pub server: ServerFacts,
+    pub omitted: OmittedTables,
     /// Where the client runs, and how it logs in.
     route: Route,
 }
@@ -55,7 +60,7 @@ impl Client {
         let output =
             program::feed(&mut route.command(), &|out| out.write_all(ServerFacts::QUERY.as_bytes()))?;
         let server = ServerFacts::parse(&parse_row(printed(output)?.trim_ascii_end()))?;
-        Ok(Self { database: database.into(), server, route })
+        Ok(Self { database: database.into(), server, omitted: OmittedTables::default(), route })
     }
 
     /// Connects to another database on the same server.
@@ -75,9 +80,7 @@ impl Client {
         let output = program::feed(&mut self.route.command(), &|out| {
             writeln!(out, "{}{statements};", self.session())
         })?;
-        let text = printed(output)?;
-        let lines = text.split_inclusive(|byte| *byte == b'\n');
-        Ok(lines.map(|line| parse_row(&line[..line.len() - 1])).collect())
+        Ok(parse_rows(&printed(output)?))
     }
 
     /// Runs statements in this database, and returns the rows.
@@ -95,22 +98,21 @@ impl Client {
         Ok(rows.split(|row| row[..] == [&*separator]).take(queries.len()).map(<[Row]>::to_vec).collect())
     }
 
-    /// Runs a script up to its first error, and discards its output. `script` is a function that writes the SQL.
-    pub fn run(&self, script: Input<'_>) -> Result<(), String> {
-        self.stream(script, &mut |output| {
-            std::io::copy(output, &mut std::io::sink()).map(drop).map_err(|error| error.to_string())
-        })
+    /// Runs a script up to its first error. Returns the rows up to there, and the result.
+    pub fn run(&self, script: Input<'_>) -> (Vec<Row>, Result<(), String>) {
+        let input = |out: &mut dyn Write| out.write_all(self.session().as_bytes()).and_then(|()| script(out));
+        match program::feed(self.route.command().arg(&self.database), &input) {
+            Ok(output) => (parse_rows(&output.stdout), printed(output).map(drop)),
+            Err(why) => (Vec::new(), Err(why)),
+        }
     }
 
-    /// Runs a script up to its first error, and passes the rows to `read` as they come.
-    pub fn stream(
-        &self,
-        script: Input<'_>,
-        read: &mut dyn FnMut(&mut dyn BufRead) -> Result<(), String>,
-    ) -> Result<(), String> {
+    /// Begins a session in this database, which ends at its first error.
+    pub fn begin(&self) -> Result<Dialogue, String> {
         let mut command = self.route.command();
-        let input = |out: &mut dyn Write| out.write_all(self.session().as_bytes()).and_then(|()| script(out));
-        printed(program::stream(command.arg(&self.database), &input, read)?).map(drop)
+        let session = Dialogue::start(host_program(), command.args(["--unbuffered", &self.database]))?;
+        session.say(self.session());
+        Ok(session)
     }
 
     /// Runs a script to its end, even if statements fail. Returns the messages of those that have failed.
@@ -137,6 +139,10 @@ impl Client {
         let unlogged = if self.server.is_admin { "SET sql_log_bin = 0;\n" } else { "" };
         format!("{}{NO_LIMITS}{no_timeouts}{unlogged}", version.dump_settings())
     }
+}
+
+fn parse_rows(text: &[u8]) -> Vec<Row> {
+    text.split_inclusive(|byte| *byte == b'\n').map(|line| parse_row(&line[..line.len() - 1])).collect()
 }
 
 /// Returns what the client has printed, unless it has failed.

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 /// The session's settings for a dump and a load. They make the loading server accept every value that the dumping
-/// server has stored, such as an invalid date or an ID of 0, and keep its meaning.
+/// server has stored, such as an invalid date, an empty `ENUM` or an ID of 0, and keep its meaning. A strict mode would refuse
+/// some of those, so the checksum decides whether a value has changed on its way.
 pub const DUMP_SETTINGS: &str = "SET NAMES utf8mb4;
 SET time_zone = '+00:00', foreign_key_checks = 0, sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION';
 ";
@@ -20,6 +21,8 @@ pub struct ServerFacts {
     pub packet_bytes_max: u64,
     /// Set if picored's account has the privilege `SUPER`. The site's own user usually lacks it.
     pub is_admin: bool,
+    /// Set if the event scheduler runs.
+    pub runs_events: bool,
 }
 
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
@@ -31,12 +34,13 @@ pub struct Version {
 
 impl ServerFacts {
     /// The query that returns one row with all facts.
-    pub const QUERY: &str = "SELECT VERSION(), @@datadir, @@log_bin, @@read_only, @@max_allowed_packet,
+    pub const QUERY: &str =
+        "SELECT VERSION(), @@datadir, @@log_bin, @@read_only, @@max_allowed_packet, @@event_scheduler,
     EXISTS (SELECT 1 FROM information_schema.user_privileges WHERE privilege_type = 'SUPER');";
 
     /// Reads the answer to [`Self::QUERY`].
     pub fn parse(row: &[String]) -> Result<Self, String> {
-        let [version, data_folder, log_bin, read_only, packet, is_admin] = row else {
+        let [version, data_folder, log_bin, read_only, packet, scheduler, is_admin] = row else {
             return Err("the database server does not tell its settings".into());
         };
 
@@ -49,6 +53,7 @@ impl ServerFacts {
             is_read_only: is_on(read_only),
             packet_bytes_max: packet.parse().unwrap_or_default(),
             is_admin: is_on(is_admin),
+            runs_events: scheduler == "ON",
         })
     }
 }

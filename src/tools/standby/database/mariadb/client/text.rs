@@ -19,7 +19,7 @@ pub fn parse_row(line: &[u8]) -> Row {
     line.split(|byte| *byte == b'\t').map(unescape).collect()
 }
 
-fn unescape(field: &[u8]) -> String {
+pub fn unescape(field: &[u8]) -> String {
     let (mut value, mut bytes) = (Vec::new(), field.iter().copied());
     while let Some(byte) = bytes.next() {
         if byte != b'\\' {
