@@ -18,6 +18,9 @@ use crate::time::{Instant, earliest};
 const PAUSE_PER_MEMBER: Duration = Duration::from_millis(100);
 /// The longest such pause, and the one after a failure. A request to a dead server may wait for that long.
 const PAUSE_MAX: Duration = Duration::from_secs(15);
+/// The pause between two tests of the hand-over for new peers, for each member. A test sends requests to every peer, so in a
+/// pool the work of all tests grows with the square of its size.
+const TEST_PAUSE_PER_MEMBER: Duration = Duration::from_secs(1);
 
 /// The state of the two children.
 #[derive(Default)]
@@ -28,6 +31,9 @@ pub struct WebFiles {
     files: UpkeepChild,
     /// The hash of the members that the marks were last made from.
     members: u32,
+    /// Set if the marks have a peer that no test has seen.
+    has_untested_peer: bool,
+    tests_paused_until: Instant,
 }
 
 #[derive(Default)]
@@ -64,6 +70,10 @@ impl WebFiles {
         self.peers.problem.iter().chain(&self.files.problem)
     }
 
+    fn test_due_at(&self) -> Option<Instant> {
+        self.has_untested_peer.then_some(self.tests_paused_until)
+    }
+
     fn child(&mut self, job: UpkeepJob) -> &mut UpkeepChild {
         if job == UpkeepJob::Peers { &mut self.peers } else { &mut self.files }
     }
@@ -73,8 +83,8 @@ impl Agent {
     /// When the next child is due. Until this node has settled, its member list may be incomplete.
     pub(crate) fn next_web_files_update(&self) -> Option<Instant> {
         let WebFiles { is_enabled, peers, files, .. } = &self.web_files;
-        let due_at =
-            earliest([peers.due_at(), files.due_at()]).filter(|_| *is_enabled && self.rules.has_settled)?;
+        let due_at = earliest([peers.due_at(), files.due_at(), self.web_files.test_due_at()])
+            .filter(|_| *is_enabled && self.rules.has_settled)?;
         Some(due_at.max(self.lateness.last_input))
     }
 
@@ -87,6 +97,13 @@ impl Agent {
         if members != self.web_files.members {
             self.web_files.members = members;
             self.web_files.look_at_peers();
+        }
+
+        if self.web_files.test_due_at().is_some_and(|at| at <= now) {
+            self.web_files.has_untested_peer = false;
+            self.web_files.tests_paused_until =
+                now + TEST_PAUSE_PER_MEMBER * self.membership.members().len() as u32;
+            self.hand_over.test_soon(now);
         }
 
         for job in [UpkeepJob::Peers, UpkeepJob::WebFiles] {
@@ -130,10 +147,10 @@ impl Agent {
                 self.emit(Event::warn(now, LogEvent::WebFiles, &text))
             }
             Some(_) => {}
-            None if former.is_some() || result == Some(UpkeepResult::Updated) => {
-                self.hand_over.test_soon(now)
-            }
-            None => {}
+            None if former.is_some() => self.hand_over.test_soon(now),
+            None if result != Some(UpkeepResult::Updated) => {}
+            None if job == UpkeepJob::Peers => self.web_files.has_untested_peer = true,
+            None => self.hand_over.test_soon(now),
         }
     }
 

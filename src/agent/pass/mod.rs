@@ -121,10 +121,10 @@ impl Agent {
         // Start the handlers and other children that are due, and announce the new runs in the tags.
         self.with_world(now, |delivery, world| delivery.update(now, world));
         self.drain_delivery(now);
+        self.update_web_files(now);
         self.drain_hand_over(now);
         self.start_standby_jobs(now);
         self.start_address_search(now);
-        self.update_web_files(now);
         self.update_tags(now);
     }
 

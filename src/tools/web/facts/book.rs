@@ -63,6 +63,15 @@ pub struct Advance {
 }
 
 impl PeerBook {
+    /// Whether a site has another address of its own than in the `former` book, or a peer that it lacked there.
+    pub fn has_news_since(&self, former: &Self) -> bool {
+        self.sites.iter().any(|(app, site)| {
+            former.sites.get(app).is_none_or(|former| {
+                former.addr != site.addr || site.peers.iter().any(|peer| !former.peers.contains(peer))
+            })
+        })
+    }
+
     /// The book in this folder of marks. A damaged one counts as missing, because the daemon makes it again.
     pub fn read(marks: &Path) -> Option<Self> {
         json::read(&fs::read(marks.join(FILE)).ok()?).ok()

@@ -61,10 +61,11 @@ pub fn follow_members(path: &Path) -> Result<UpkeepResult, String> {
     else {
         return followed.map(|()| UpkeepResult::Postponed);
     };
-    let has_same_peers = former.as_ref().is_some_and(|former| former.sites == book.sites);
+    // A peer that has gone needs no new test of the hand-over.
+    let has_new_peer = former.as_ref().is_none_or(|former| book.has_news_since(former));
     let servers = &former.unwrap_or_default().senders | &book.senders;
     dead::close_connections(&plan, &(&servers - &roster::addresses_of_alive(&members)));
-    followed.map(|()| if has_same_peers { UpkeepResult::Current } else { UpkeepResult::Updated })
+    followed.map(|()| if has_new_peer { UpkeepResult::Updated } else { UpkeepResult::Current })
 }
 
 /// The daemon's last step. It does not ask the daemon, which no longer answers.
