@@ -27,6 +27,9 @@ use crate::tools::host::program;
 
 /// The age at which a copy that the operator makes with other tools counts as failing.
 const AGE_MAX: Duration = Duration::from_secs(15 * 60);
+/// The number of dumps with a serving standby's own writes at which its copies pause. An application that writes at each health
+/// check would fill the disk with them.
+const SERVICE_DUMPS_MAX: u32 = 20;
 
 /// Who has asked for a copy.
 #[derive(Clone, Copy, PartialEq)]
@@ -88,11 +91,23 @@ pub fn follow_primary(
 
 fn copy(site: &StandbyApp<'_>, role: &Role, caller: CopyCaller, say: Say<'_>) -> Result<Vec<String>, String> {
     let primary = role.primary.as_deref().ok_or("no server is the primary; see `picored status`")?;
+    if must_pause(&CopyRecord::read(site), role.has_writes, caller) {
+        return Err(format!(
+            "the application here keeps writing to its database, so the copy pauses until {primary} takes writes again"
+        ));
+    }
     let occasion = match caller {
         CopyCaller::Daemon | CopyCaller::Operator => CopyOccasion::Routine,
         CopyCaller::ForcingOperator => CopyOccasion::Forced,
     };
     fetch::run(&SshLink::open(site, primary)?, occasion, say)
+}
+
+/// Whether this standby keeps its own writes in its database for now, instead of saving and replacing them once more.
+fn must_pause(record: &CopyRecord, primary_has_writes: bool, caller: CopyCaller) -> bool {
+    let has_many_dumps =
+        record.service.as_ref().is_some_and(|service| service.dump_count >= SERVICE_DUMPS_MAX);
+    has_many_dumps && !primary_has_writes && caller == CopyCaller::Daemon
 }
 
 /// Asks the operator's program how old the data here is, and tells the daemon. It fails above [`AGE_MAX`].
@@ -118,4 +133,23 @@ fn read_age(program: &str) -> Result<Duration, String> {
 
     let whole = said.trim().split('.').next().unwrap_or_default();
     whole.parse().map(Duration::from_secs).map_err(|_| format!("{program} prints no number of seconds"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::standby::record::Service;
+
+    #[test]
+    fn a_standby_that_keeps_writing_pauses_only_while_the_primary_has_nothing_new() {
+        let pauses = |dump_count, primary_has_writes, caller| {
+            let mut record = CopyRecord::default();
+            record.service = Some(Service { save: None, dump_count });
+            must_pause(&record, primary_has_writes, caller)
+        };
+        assert!(pauses(20, false, CopyCaller::Daemon));
+        assert!(!pauses(19, false, CopyCaller::Daemon));
+        assert!(!pauses(20, true, CopyCaller::Daemon));
+        assert!(!pauses(20, false, CopyCaller::Operator));
+    }
 }

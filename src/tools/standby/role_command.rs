@@ -1,6 +1,8 @@
 //! Runs the operator's `role_command`, which restarts the application so that it reads the data that copies have brought.
 
 use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::{Child, Stdio};
 
 use super::disk;
 use super::site::StandbyApp;
@@ -11,9 +13,35 @@ use crate::tools::host::program;
 /// The exit code of `timeout` if the time is up.
 const TIMED_OUT: i32 = 124;
 
+/// An app's command that has been started.
+struct RunningCommand {
+    child: Child,
+    log_path: PathBuf,
+}
+
 /// Runs the app's command, if it has one. `role` is what this server is about to be: `primary`, or a `standby` that serves.
 pub fn run(site: &StandbyApp<'_>, role: &str) -> Result<(), String> {
-    let Some(line) = site.policy.role_command() else { return Ok(()) };
+    start(site, role)?.map_or(Ok(()), RunningCommand::wait)
+}
+
+/// Runs the commands of the apps whose standby is about to serve. Returns a line for each that has failed.
+///
+/// They run side by side, so that their time limits do not add up.
+pub fn run_due<'a>(sites: impl Iterator<Item = StandbyApp<'a>>) -> String {
+    let due = sites.filter(|site| site.daemon().role().is_ok_and(|role| role.stage == Stage::Restarting));
+    let started = Vec::from_iter(due.map(|site| (site.app, start(&site, "standby"))));
+
+    let mut failures = Vec::new();
+    for (app, command) in started {
+        if let Err(why) = command.and_then(|command| command.map_or(Ok(()), RunningCommand::wait)) {
+            failures.push(format!("{app}: {why}"));
+        }
+    }
+    failures.join("\n")
+}
+
+fn start(site: &StandbyApp<'_>, role: &str) -> Result<Option<RunningCommand>, String> {
+    let Some(line) = site.policy.role_command() else { return Ok(None) };
     // `timeout` begins a process group, so what the command leaves running outlives this process. That would keep a pipe open,
     // so the output goes into a file.
     let log_path = site.folder().join("role-command.log");
@@ -31,31 +59,26 @@ pub fn run(site: &StandbyApp<'_>, role: &str) -> Result<(), String> {
     match File::create(&log_path).and_then(|log| Ok((log.try_clone()?, log))) {
         Ok((stdout, stderr)) => command.stdout(stdout).stderr(stderr),
         // A full disk must not keep the application from following its role.
-        Err(_) => command.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null()),
+        Err(_) => command.stdout(Stdio::null()).stderr(Stdio::null()),
     };
 
-    let status = command.status().map_err(|error| program::not_started(&command, &error))?;
-    match status.code() {
-        Some(0) => Ok(()),
-        Some(TIMED_OUT) => {
-            Err(format!("\"role_command\" has not ended within {} s", COMMAND_TIME_MAX.as_secs()))
-        }
-        _ => {
-            let said = fs::read(&log_path).map_err(disk::error(&log_path)).unwrap_or_else(String::into_bytes);
-            Err(format!(
-                "\"role_command\" has failed: {}",
-                program::cause(&said).unwrap_or_else(|| status.to_string())
-            ))
-        }
-    }
+    let child = command.spawn().map_err(|error| program::not_started(&command, &error))?;
+    Ok(Some(RunningCommand { child, log_path }))
 }
 
-/// Runs the commands of the apps whose standby is about to serve. Returns a line for each that has failed.
-pub fn run_due<'a>(sites: impl Iterator<Item = StandbyApp<'a>>) -> String {
-    let due = sites.filter(|site| site.daemon().role().is_ok_and(|role| role.stage == Stage::Restarting));
-    let mut failures = Vec::new();
-    for site in due {
-        failures.extend(run(&site, "standby").err().map(|why| format!("{}: {why}", site.app)));
+impl RunningCommand {
+    fn wait(mut self) -> Result<(), String> {
+        let status = self.child.wait().map_err(|error| format!("\"role_command\": {error}"))?;
+        match status.code() {
+            Some(0) => Ok(()),
+            Some(TIMED_OUT) => {
+                Err(format!("\"role_command\" has not ended within {} s", COMMAND_TIME_MAX.as_secs()))
+            }
+            _ => {
+                let said = fs::read(&self.log_path).map_err(disk::error(&self.log_path));
+                let cause = program::cause(&said.unwrap_or_else(String::into_bytes));
+                Err(format!("\"role_command\" has failed: {}", cause.unwrap_or_else(|| status.to_string())))
+            }
+        }
     }
-    failures.join("\n")
 }

@@ -22,9 +22,6 @@ use crate::tools::standby::state::{self, SHRINK_MARGIN};
 /// The smallest piece that is worth telling the source about, and the most of them for one database.
 const KNOWN_BYTES_MIN: u64 = 256 << 10;
 const KNOWN_PIECES_MAX: usize = 100;
-/// The most dumps that are saved for one time of serving. An application that writes at each health check would cause one with
-/// each copy.
-const SERVICE_DUMPS_MAX: u32 = 20;
 
 /// The last copy of the database from the same primary. The default stands for no such copy.
 #[derive(Default)]
@@ -118,9 +115,7 @@ fn save_own_writes(
     loaded: &Loaded,
     last: &Dump,
 ) -> Result<(), String> {
-    let has_served =
-        context.record.service.as_ref().is_some_and(|service| service.dump_count < SERVICE_DUMPS_MAX);
-    if !has_served
+    if context.record.service.is_none()
         || database.births()?.is_empty()
         || !loaded.applied.has_own_writes(&database.fingerprints()?)
     {
