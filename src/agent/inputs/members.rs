@@ -185,9 +185,9 @@ impl Agent {
         if self.rest.is_some() && self.rules.votes.has_unsuspected_majority() {
             self.rules.voters.give_vote_back(node);
         }
-        // The set-up adds a new server to the web server's files as it joins, so test the hand-over again.
-        if self.apps.iter().any(|own| own.hand_over.needs_watching()) {
-            self.hand_over.test_soon(now);
+        // The new server may be the peer that the hand-over has lacked.
+        if !returned && self.apps.iter().any(|own| own.hand_over.needs_watching()) {
+            self.test_for_new_member(now);
         }
         // Members that this node finds while it starts did not just join.
         // A server with a changing address returns after each move. If that ends an alarm, delivery notices by itself.

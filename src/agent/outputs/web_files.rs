@@ -18,6 +18,8 @@ use crate::time::{Instant, earliest};
 const PAUSE_PER_MEMBER: Duration = Duration::from_millis(100);
 /// The longest such pause, and the one after a failure. A request to a dead server may wait for that long.
 const PAUSE_MAX: Duration = Duration::from_secs(15);
+/// The longest pause between two updates of the files.
+const FILES_PAUSE_MAX: Duration = Duration::from_secs(600);
 /// The pause between two tests of the hand-over for new peers, for each member. A test sends requests to every peer, so in a
 /// pool the work of all tests grows with the square of its size.
 const TEST_PAUSE_PER_MEMBER: Duration = Duration::from_secs(1);
@@ -116,6 +118,12 @@ impl Agent {
         }
     }
 
+    /// Tests the hand-over after a new member has joined. All servers hear of that at once, so each takes another moment.
+    pub(crate) fn test_for_new_member(&mut self, now: Instant) {
+        let spread = TEST_PAUSE_PER_MEMBER * self.membership.members().len() as u32;
+        self.hand_over.test_by(now + self.rng.duration_below(spread));
+    }
+
     /// Starts the child that ends the web server's leases, because this daemon will no longer notice a death.
     pub(crate) fn end_leases(&mut self) {
         if self.web_files.is_enabled {
@@ -131,12 +139,12 @@ impl Agent {
         let result = result.ok().and_then(UpkeepResult::parse);
         let is_done = matches!(result, Some(UpkeepResult::Current | UpkeepResult::Updated));
         let pause =
-            if is_done { PAUSE_PER_MEMBER * self.membership.members().len() as u32 } else { PAUSE_MAX };
+            if is_done { pause_after(job, self.membership.members().len() as u32) } else { PAUSE_MAX };
 
         let child = self.web_files.child(job);
         child.is_running = false;
         child.is_wanted |= !is_done;
-        child.paused_until = now + pause.min(PAUSE_MAX);
+        child.paused_until = now + pause;
         if result == Some(UpkeepResult::Postponed) {
             return;
         }
@@ -177,4 +185,11 @@ impl Agent {
         }
         hash.hash()
     }
+}
+
+/// The pause after a child has succeeded. The files do not depend on the members, but are looked at after each test, of which
+/// a large pool has many.
+fn pause_after(job: UpkeepJob, members: u32) -> Duration {
+    let pause = PAUSE_PER_MEMBER * members;
+    if job == UpkeepJob::Peers { pause.min(PAUSE_MAX) } else { (pause * members).min(FILES_PAUSE_MAX) }
 }

@@ -129,6 +129,11 @@ impl HandOver {
         self.tests.plan_at_once(now);
     }
 
+    /// Makes a test due at `at`, unless one is due earlier.
+    pub fn test_by(&mut self, at: Instant) {
+        self.tests.plan_by(at);
+    }
+
     /// Makes a test due after the shortest pause, unless one is due earlier.
     pub fn test_after_pause(&mut self, now: Instant) {
         self.tests.plan_after_shortest_pause(now);

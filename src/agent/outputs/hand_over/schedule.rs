@@ -49,7 +49,7 @@ impl TestSchedule {
     }
 
     /// Makes a test due at `at`, unless one is due earlier.
-    fn plan_by(&mut self, at: Instant) {
+    pub fn plan_by(&mut self, at: Instant) {
         self.due_at = earliest([self.due_at, Some(at)]);
     }
 
