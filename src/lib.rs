@@ -29,6 +29,7 @@ pub mod control;
 pub mod agent;
 // layer 10
 pub mod config;
+pub mod migrations;
 // layer 11
 pub mod driver;
 // layer 12

@@ -50,13 +50,12 @@ pub fn published_by(member: &Member) -> Vec<IpAddr> {
 }
 
 /// The value of the tag `p` by which a node asks that its private gossip address is not published. A node announces
-/// this value if it has no `publish` setting while other servers publish public addresses. Older versions ignore the
-/// value, because it is not an address.
+/// this value if it has no `publish` setting while other servers publish public addresses.
 pub const UNSET: &str = "unset";
 
 /// Whether a member has no `publish` setting for `app`. It says so with [`UNSET`].
 ///
-/// Older versions do not announce that, so a member with neither `p` nor `p.APP` needs a guess. `is_published` says
+/// A member that has not seen the others yet does not announce that, so one with neither `p` nor `p.APP` needs a guess. `is_published` says
 /// whether its address is in DNS already. If so, that is taken as intended. Otherwise the member counts as lacking the
 /// setting.
 pub fn lacks_publish(member: &Member, app: &str, is_published: bool) -> bool {
@@ -69,7 +68,7 @@ pub fn has_public(addrs: &[IpAddr]) -> bool {
     !addrs.iter().all(|addr| is_private(*addr))
 }
 
-/// The value of `a.APP` while a check cannot be started. Older versions read it as `unknown`.
+/// The value of `a.APP` while a check cannot be started.
 pub const UNTRIED: &str = "untried";
 
 /// Parses the value of an `a.APP` tag. Returns the state, and whether an operator has forced it, as in `down!`. Returns

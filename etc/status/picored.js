@@ -129,10 +129,9 @@ function sitesAre(sites, state) {
 
 // --- The present ---
 
-// Returns the current state of a row, or "unknown" if the data is stale. The status.json of version 0.4 has no
-// `condition`.
+// Returns the current state of a row, or "unknown" if the data is stale.
 function stateOf({ isStale }, row) {
-  return isStale ? "unknown" : row.condition ?? row.state;
+  return isStale ? "unknown" : row.condition;
 }
 
 function lookOf(state) {
@@ -386,8 +385,7 @@ function outageLine({ data, age, isStale }, outage) {
 }
 
 function outageSection(view) {
-  // The status.json of version 0.4 has no `incidents`.
-  const { outages, incidents = outages } = view.data.report;
+  const { incidents } = view.data.report;
   const lines = incidents.map(outage => outageLine(view, outage));
   const earlier = lines.splice(LISTED_MAX);
   return element("section", { id: "outages" },

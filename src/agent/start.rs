@@ -129,7 +129,7 @@ impl Agent {
             is_leaving: false,
         };
         // `meta` has the tags that fit into a gossip message. `long` is for those that members must fetch over TCP.
-        let tags::Encoded { meta, long, .. } = source.collect().encode(&[]);
+        let tags::Encoded { meta, long, .. } = source.collect().encode(0);
         let operator = Operator { overrides, ..Operator::default() };
         let seed = Seed { rng: rng.next_u64(), nonce: seed.nonce };
         let mut membership = Membership::new(config.membership, &meta, seed, now);

@@ -117,7 +117,7 @@ mod parsers {
 
     #[inline(never)]
     pub fn state(text: &str) -> Result<Saved, String> {
-        Saved::parse(text)
+        crate::migrations::state(text)
     }
 }
 

@@ -61,7 +61,7 @@ fn of_field(report: &mut Report, field: Field<'_, '_, Map>, apps: &[AppConfig]) 
 #[derive(Clone, Copy, PartialEq)]
 enum NameUse {
     Free,
-    /// picored has used the name since version 0.1, so it is an error. The text is the start of the error message.
+    /// picored has always used the name, so it is an error. The text is the start of the error message.
     Reserved(&'static str),
     /// A later version began to use the name. Old files must stay valid, so the tag is left out with a warning.
     Collides,

@@ -287,7 +287,7 @@ fn shorten(text: &mut Option<String>, max: usize) {
 mod tests {
     use super::*;
 
-    /// Version 0.1.0 uses these names, and both versions meet during an upgrade.
+    /// The last release uses these names, and both versions meet during an upgrade.
     #[test]
     fn every_request_keeps_its_wire_format() {
         for line in [

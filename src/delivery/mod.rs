@@ -25,7 +25,7 @@ mod job;
 mod pass;
 mod peers;
 mod queries;
-mod records;
+pub(crate) mod records;
 mod reload;
 mod replication;
 mod retests;

@@ -131,7 +131,7 @@ impl Scene {
         }
     }
 
-    /// Another node with these tags. Without a tag `v` it counts as an old version, which is never asked for records.
+    /// Another node with these tags. Without a tag `v` it is never asked for records.
     fn other(mut self, name: &str, tags: &[(&str, &str)]) -> Self {
         self.members.push(member(name));
         self.tag(name, tags);
@@ -298,7 +298,7 @@ fn env<'a>(run: &'a Run, name: &str) -> &'a str {
 
 /// The metadata of a current version with these handlers.
 fn meta_of(delivery: &Delivery) -> Meta {
-    meta(&[delivery.tags(), vec![("v".into(), "0.2.0".into())]].concat())
+    meta(&[delivery.tags(), vec![("v".into(), "0.10.0".into())]].concat())
 }
 
 fn goal_hash(goal: &[u8]) -> String {

@@ -4,3 +4,4 @@ pub mod hash;
 pub mod json;
 pub mod names;
 pub mod packed;
+pub mod versioned;

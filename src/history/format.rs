@@ -4,8 +4,8 @@
 //! A *sum* has the totals of an old hour or day, in six numbers. A *span* is a recent stretch of time with one
 //! observation, and `span_format.rs` turns it into numbers.
 //!
-//! Version 0.4 reads the first five fields and ignores the rest. So the fifth has each span in a *basic* form of six
-//! numbers that it understands. A span that the basic form cannot express is written to the sixth field too, in its
+//! The fifth field has each span in a *basic* form of six numbers.
+//! A span that the basic form cannot express is written to the sixth field too, in its
 //! *full* form of seven numbers.
 
 use core::fmt;
@@ -32,7 +32,7 @@ impl Row {
             return None;
         }
 
-        // The full forms replace the basic ones. Version 0.4 does not write this field.
+        // The full forms replace the basic ones. An old file lacks this field.
         for span in groups(fields.next().unwrap_or_default(), read_full_span)? {
             row.overwrite_span(span);
         }

@@ -31,7 +31,7 @@ objects! {
         /// The spans that are not in the file yet, oldest first. Each is a line in the format of a row. Where two overlap,
         /// the later line corrects the earlier one.
         pub spans: String,
-        /// When this process last wrote the file, or else when it started. Version 0.4 does not send it.
+        /// When this process last wrote the file, or else when it started.
         pub written_at: Option<u32>,
         /// Set from a boot of the machine until the first write.
         pub reboot: Option<Reboot>,

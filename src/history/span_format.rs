@@ -4,7 +4,7 @@
 //! The *full* form has seven numbers: the start, the end, the *authority* (how reliable the observation is), the state,
 //! the number of published servers, the TTL, and the failed requests per thousand.
 //!
-//! Version 0.4 reads only the *basic* form, which has the first six numbers and fewer states. For example, a flaky
+//! The *basic* form has the first six numbers and fewer states. For example, a flaky
 //! server is `Recovered` in the basic form, and `Flaky` with its share of failed requests in the full one.
 //!
 //! This file also has [`weight`], which is computed from the same numbers.
@@ -29,8 +29,7 @@ const STATES: [State; State::ALL.len() + 1 - KINDS_OF_UP.len()] = [
     State::Flaky,
 ];
 
-/// The states that are all written with the number of `Up`, because versions up to 0.7 drop a row that has an unknown
-/// state.
+/// The states that are all written with the number of `Up`.
 ///
 /// To tell them apart, a state's index in this list is written where the TTL normally is. For example, `ReadOnly` is
 /// written as `Up` with the TTL 2. That is unambiguous, because a span that is up and has 0 published servers never has
@@ -38,7 +37,7 @@ const STATES: [State; State::ALL.len() + 1 - KINDS_OF_UP.len()] = [
 const KINDS_OF_UP: [State; 3] = [State::Up, State::OnStandby, State::ReadOnly];
 
 /// The seventh number of a span is normally the failed requests per thousand. For a server that is down, this value means
-/// instead that its visitors were handed over. Version 0.5 keeps and merges the number, but counts those visitors as lost.
+/// instead that its visitors were handed over.
 const HANDED_OVER: u16 = 1;
 
 /// The seven numbers of a span's full form.
@@ -77,9 +76,9 @@ pub(super) fn read_basic_span([from, to, authority, state, published, ttl]: [u32
     Some(Span { observation: basic_form(span.observation)?, ..span })
 }
 
-/// The observation as version 0.4 understands it, or `None` if it has no such form.
+/// The observation's basic form, or `None` if it has none.
 ///
-/// A peer of version 0.4 sends this form back to us, and merging keeps the greater of two observations. So the basic
+/// A stored row may have only this form, and merging keeps the greater of two observations. So the basic
 /// form must never compare greater than the original, or it would replace the original.
 pub(super) fn basic_form(observation: Observation) -> Option<Observation> {
     if observation.authority == Authority::Inferred {
@@ -93,8 +92,7 @@ pub(super) fn basic_form(observation: Observation) -> Option<Observation> {
     };
     let mut basic = Observation { state, failed_permille: 0, is_handed_over: false, ..observation };
 
-    // Version 0.4 writes 0 published servers for every healthy server, even a published one. So in the basic form, that
-    // 0 only means "not recorded".
+    // For a healthy server, 0 published servers in the basic form only means "not recorded".
     if basic.is_healthy() && !basic.is_published() {
         basic.published = None;
     }
@@ -107,8 +105,7 @@ pub(super) fn basic_form(observation: Observation) -> Option<Observation> {
 /// Each observed second weighs at least 64, so that a sum of more seconds tends to win. Added to that are 16 times the
 /// authority's number, the state's number, and 1 if the full form says more about the failed requests.
 ///
-/// The result is never less than what version 0.4 computes for the basic form, so that an old peer's sum does not
-/// replace ours. An inferred second, which nobody observed, weighs 48 and so less than any observed one.
+/// The stored sums have these weights, so they cannot change. An inferred second, which nobody observed, weighs 48 and so less than any observed one.
 pub(super) fn weight(observation: Observation) -> u32 {
     let Some(basic) = basic_form(observation) else { return 48 };
     let is_measured = observation.failed_permille > 0 || observation.is_handed_over;

@@ -87,19 +87,6 @@ impl<'a> Tags<'a> {
         serf::tags(self.meta).chain(self.long.iter().map(move |bounds| self.at(bounds)))
     }
 
-    /// Whether the tags are from a version of picored that cannot read long tags, which came with 0.4.
-    pub fn predate_long_tags(self) -> bool {
-        self.predate(4)
-    }
-
-    /// Whether the tags are from a version of picored before 0.`minor`.
-    pub fn predate(self, minor: u32) -> bool {
-        let minor_and_patch =
-            self.get(Name::Version).and_then(|version| version.strip_prefix("0.")?.split_once('.'));
-        minor_and_patch
-            .is_some_and(|(its_minor, _)| its_minor.parse().is_ok_and(|its_minor: u32| its_minor < minor))
-    }
-
     /// The long tags from `name` on, in sorted order. If the tag `name` exists, it is the first of them.
     fn long_from(self, name: Name<'_>) -> &'a [Bounds] {
         if self.long.is_empty() {
@@ -118,6 +105,19 @@ impl<'a> Tags<'a> {
             &self.text[value_start as usize..end as usize],
         )
     }
+}
+
+/// Whether this version of picored is older than 0.10, the oldest that may run beside this one.
+pub fn is_too_old(version: &str) -> bool {
+    // Those versions have a single digit between the dots.
+    matches!(version.as_bytes(), [b'0', b'.', _, b'.', ..])
+}
+
+/// The message about a server whose version [`is_too_old`].
+pub fn too_old_text(node: &str, version: &str) -> String {
+    format!(
+        "{node} runs picored {version}, which is too old for this version; upgrade it to 0.10 first (see upgrading.md)"
+    )
 }
 
 #[cfg(test)]

@@ -79,19 +79,9 @@ fn the_index_finds_what_a_reading_of_the_metadata_finds() {
 }
 
 #[test]
-fn versions_are_compared_as_numbers() {
-    for (version, minor, is_older) in [
-        ("0.1.0", 2, true),
-        ("0.10.0", 2, false),
-        ("0.10.0", 9, false),
-        ("0.10.0", 10, false),
-        ("0.9.0", 10, true),
-        ("0.9.12", 10, true),
-        ("1.0.0", 10, false),
-    ] {
-        let meta = encode(&[Name::Version.with(version)]);
-        assert_eq!(Tags::of(&meta).predate(minor), is_older, "{version} and 0.{minor}");
-    }
+fn only_versions_before_the_last_release_are_too_old() {
+    assert!(["0.1.0", "0.9.0", "0.9.12"].into_iter().all(is_too_old));
+    assert!(!["0.10.0", "0.11.3", "1.0.0", ""].into_iter().any(is_too_old));
 }
 
 #[test]

@@ -1,8 +1,7 @@
-//! A cluster of a released version (see `scripts/dev/released`) is upgraded node by node.
+//! A cluster of the last release (see `scripts/dev/released`) is upgraded node by node.
 //!
 //! Every run must publish exactly the servers that are up, and each change must cause one run. Upgrades, crashes and
-//! takeovers must cause none. Only the downgrade of the runner to 0.1 repeats a run, and so does the Resync rule
-//! while a node is missing or out.
+//! takeovers must cause none. Only the Resync rule repeats a run, while a node is missing or out.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,112 +20,8 @@ use crate::world::{Setup, World, install, start_installed};
 const WATCH_SECS: u64 = 14;
 
 #[test]
-fn runner_first_from_0_1() {
-    runner_first("0.1", "An upgrade from 0.1 while web servers fail, the runner first");
-}
-
-#[test]
-fn runner_first_from_0_2() {
-    runner_first("0.2", "An upgrade from 0.2 while web servers fail, the runner first");
-}
-
-#[test]
-fn runner_last_from_0_1() {
-    runner_last("0.1", "An upgrade from 0.1 while web servers fail, the runner last");
-}
-
-#[test]
-fn runner_last_from_0_2() {
-    runner_last("0.2", "An upgrade from 0.2 while web servers fail, the runner last");
-}
-
-#[test]
-fn without_changes_and_back_to_0_1() {
-    without_changes_and_back("0.1", "An upgrade from 0.1 without failures, then a downgrade");
-}
-
-#[test]
-fn without_changes_and_back_to_0_2() {
-    without_changes_and_back("0.2", "An upgrade from 0.2 without failures, then a downgrade");
-}
-
-#[test]
-fn runner_first_from_0_5() {
-    runner_first("0.5", "An upgrade from 0.5 while web servers fail, the runner first");
-}
-
-#[test]
-fn runner_last_from_0_5() {
-    runner_last("0.5", "An upgrade from 0.5 while web servers fail, the runner last");
-}
-
-#[test]
-fn without_changes_and_back_to_0_5() {
-    without_changes_and_back("0.5", "An upgrade from 0.5 without failures, then a downgrade");
-}
-
-#[test]
-fn runner_first_from_0_6() {
-    runner_first("0.6", "An upgrade from 0.6 while web servers fail, the runner first");
-}
-
-#[test]
-fn runner_last_from_0_6() {
-    runner_last("0.6", "An upgrade from 0.6 while web servers fail, the runner last");
-}
-
-#[test]
-fn without_changes_and_back_to_0_6() {
-    without_changes_and_back("0.6", "An upgrade from 0.6 without failures, then a downgrade");
-}
-
-#[test]
-fn runner_first_from_0_7() {
-    runner_first("0.7", "An upgrade from 0.7 while web servers fail, the runner first");
-}
-
-#[test]
-fn runner_last_from_0_7() {
-    runner_last("0.7", "An upgrade from 0.7 while web servers fail, the runner last");
-}
-
-#[test]
-fn without_changes_and_back_to_0_7() {
-    without_changes_and_back("0.7", "An upgrade from 0.7 without failures, then a downgrade");
-}
-
-#[test]
-fn runner_first_from_0_8() {
-    runner_first("0.8", "An upgrade from 0.8 while web servers fail, the runner first");
-}
-
-#[test]
-fn runner_last_from_0_8() {
-    runner_last("0.8", "An upgrade from 0.8 while web servers fail, the runner last");
-}
-
-#[test]
-fn without_changes_and_back_to_0_8() {
-    without_changes_and_back("0.8", "An upgrade from 0.8 without failures, then a downgrade");
-}
-
-#[test]
-fn runner_first_from_0_10() {
-    runner_first("0.10", "An upgrade from 0.10 while web servers fail, the runner first");
-}
-
-#[test]
-fn runner_last_from_0_10() {
-    runner_last("0.10", "An upgrade from 0.10 while web servers fail, the runner last");
-}
-
-#[test]
-fn without_changes_and_back_to_0_10() {
-    without_changes_and_back("0.10", "An upgrade from 0.10 without failures, then a downgrade");
-}
-
-fn runner_first(version: &'static str, what: &'static str) {
-    upgrade_scenario(version, what, |cluster| {
+fn runner_first() {
+    upgrade_scenario("An upgrade while web servers fail, the runner first", |cluster| {
         let [runner, second, third] = cluster.runner_and_others();
         cluster.stop_web(second);
         cluster.upgrade(runner);
@@ -143,8 +38,9 @@ fn runner_first(version: &'static str, what: &'static str) {
     });
 }
 
-fn runner_last(version: &'static str, what: &'static str) {
-    upgrade_scenario(version, what, |cluster| {
+#[test]
+fn runner_last() {
+    upgrade_scenario("An upgrade while web servers fail, the runner last", |cluster| {
         let [runner, second, third] = cluster.runner_and_others();
         cluster.upgrade(second);
         assert_eq!(cluster.stop_web(second), runner);
@@ -161,8 +57,9 @@ fn runner_last(version: &'static str, what: &'static str) {
     });
 }
 
-fn without_changes_and_back(version: &'static str, what: &'static str) {
-    upgrade_scenario(version, what, |cluster| {
+#[test]
+fn without_changes_and_back() {
+    upgrade_scenario("An upgrade without failures, then a downgrade", |cluster| {
         // In a cluster of some age, every node has been the runner and shows its last run.
         for n in [1, 3, 2] {
             cluster.sync(n);
@@ -179,10 +76,10 @@ fn without_changes_and_back(version: &'static str, what: &'static str) {
     });
 }
 
-fn upgrade_scenario(version: &'static str, what: &'static str, steps: fn(&mut Cluster)) {
-    let Some(released) = released(version) else { return };
+fn upgrade_scenario(what: &'static str, steps: fn(&mut Cluster)) {
+    let Some(released) = released() else { return };
     scenario(what, |row| {
-        let mut cluster = Cluster::start(version, released);
+        let mut cluster = Cluster::start(released);
         steps(&mut cluster);
         cluster.judge(row);
     });
@@ -191,7 +88,6 @@ fn upgrade_scenario(version: &'static str, what: &'static str, steps: fn(&mut Cl
 /// Three servers. Each step checks the runs that it caused.
 struct Cluster {
     world: World,
-    version: &'static str,
     released: PathBuf,
     /// When a node was missing, in Unix time.
     missing: Range<f64>,
@@ -202,12 +98,11 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn start(version: &'static str, released: PathBuf) -> Self {
+    fn start(released: PathBuf) -> Self {
         let world = World::start(&Setup { installed: Some(released.clone()), ..Setup::picored(3) });
         Self {
             serving: world.all().into_iter().collect(),
             world,
-            version,
             released,
             missing: 0.0..0.0,
             changes: 0,
@@ -231,22 +126,12 @@ impl Cluster {
 
     /// Follows "Go back" in `etc/docs/upgrading.md`.
     fn downgrade(&mut self, n: u8) {
-        let (was_runner, needs_format1) = (n == self.world.runner(), self.version == "0.1");
         self.command(n, &["stop"]);
         let process = self.world.node(n).agent.process_mut();
         process.wait_until_ended();
-        if needs_format1 {
-            let state = process.folder.file("state/state.json");
-            fs::rename(state.with_extension("json.format1"), state)
-                .expect("the upgrade kept the old state file");
-        }
         let mark = process.log_from(0).len() as u64;
         install(process, &self.released);
         start_installed(process);
-        if was_runner && needs_format1 {
-            // Its state file lacks its last run, so it reports the result of that run as unknown.
-            self.expect_run("downgrading the runner");
-        }
         self.watch(&format!("downgrading n{n}"));
         let log = self.world.node(n).agent.process().log_from(mark);
         assert!(log.contains("event=state-restored"), "n{n} did not read its state file:\n{log}");

@@ -28,16 +28,7 @@ fn read(folder: &Folder) -> Value {
 
 #[test]
 fn an_unedited_file_of_this_or_the_last_version_takes_other_servers() {
-    takes_other_servers([Some(PROGRAM.into()), support::released("0.10")]);
-}
-
-#[test]
-fn an_unedited_file_of_older_versions_takes_other_servers() {
-    takes_other_servers(["0.3", "0.5", "0.6", "0.7", "0.8", "0.9"].map(support::released));
-}
-
-fn takes_other_servers<const N: usize>(programs: [Option<std::path::PathBuf>; N]) {
-    for program in programs.iter().flatten() {
+    for program in [Some(PROGRAM.into()), support::released()].iter().flatten() {
         for site in [SITE, "http://www.a.co.uk/up --dns gandi", ""] {
             let folder = Folder::new();
             let printed = init(program, &folder, &format!("{site} {BEFORE}")).stdout;

@@ -1,57 +1,21 @@
-//! Nodes whose sites need long tags, beside programs that do not read them: the released 0.3, and Serf.
+//! Nodes whose sites need long tags, beside Serf, which does not read them.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::process::Command;
 use std::time::Duration;
 
-use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::support::serf::{self, Agent};
-use crate::support::{Daemon, Folder, free_addr, released, text, wait_for, within};
+use crate::support::{Daemon, Folder, free_addr, text, wait_for, within};
 use crate::web::Web;
 
 const SOON: Duration = Duration::from_secs(60);
-/// These fit the metadata.
-const FEW: usize = 3;
-/// These do not.
+/// So many sites do not fit into the metadata.
 const MANY: usize = 10;
 
 /// Appends the site's addresses to a file that stands in for DNS.
 const HANDLER: &str = "#!/bin/sh\necho \"$PICORED_APP $PICORED_UP_ADDRS\" >> \"$1/history\"\n";
-
-#[test]
-fn an_upgrade_of_older_versions_to_many_sites_removes_only_servers_that_fail() {
-    let Some(old) = released("0.3") else { return };
-    let mut sites = Sites::new(3);
-    let join: Vec<_> = sites.nodes.iter().map(|node| node.addr.to_string()).collect();
-    for i in 0..3 {
-        sites.configure(i, FEW, &join);
-        sites.nodes[i].spawn_as(Command::new(&old));
-    }
-    sites.expect(|site| if site < FEW { vec![0, 1, 2] } else { vec![] });
-
-    for i in 0..3 {
-        sites.nodes[i].signal(Signal::TERM);
-        assert_eq!(sites.nodes[i].wait(SOON), Some(0));
-        sites.configure(i, MANY, &join);
-        sites.nodes[i].start();
-        let servers = |site| if site < FEW { vec![0, 1, 2] } else { (0..=i).collect() };
-        sites.expect(servers);
-        if i < 2 {
-            let warning = format!("n{} runs an old version", i + 1);
-            wait_for(&warning, SOON, || status(&sites.nodes[0]).contains(&warning));
-            sites.fail_and_recover(0, servers);
-            sites.fail_and_recover(2, servers);
-        }
-    }
-    for node in &sites.nodes {
-        wait_for("the warning to end", SOON, || !status(node).contains("old version"));
-    }
-    // By now the metadata says nothing about apps.
-    sites.fail_and_recover(1, |_| vec![0, 1, 2]);
-}
 
 #[test]
 fn serf_stays_a_member_beside_long_tags_and_sees_the_operators_tags() {
@@ -89,7 +53,6 @@ fn serf_stays_a_member_beside_long_tags_and_sees_the_operators_tags() {
         }
         let log = node.log();
         assert!(!log.contains("event=node-failed") && !log.contains("event=sync-failed"), "{log}");
-        assert!(!status(node).contains("old version"));
     }
     for log in agents.iter().map(Agent::log) {
         assert!(!log.contains("[ERR] memberlist") && !log.contains("[ERR] serf"), "{log}");
@@ -184,9 +147,4 @@ impl Sites {
 /// The first sites sort last, so that metadata that is merely cut off would lack them.
 fn name(site: usize) -> String {
     format!("shop-of-customer-{}", MANY - 1 - site)
-}
-
-/// The output of `status`, without its line breaks.
-fn status(node: &Daemon) -> String {
-    text(&node.run(&["status"])).split_whitespace().collect::<Vec<_>>().join(" ")
 }

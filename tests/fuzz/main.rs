@@ -8,7 +8,6 @@ use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use picored::agent::state::Saved;
 use picored::rng::Rng;
 use serde_json::{Value, json};
 
@@ -81,8 +80,10 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
 
 /// Returns the state file that a node writes after it has read `format1`.
 fn converted(format1: &str) -> String {
-    let mut node =
-        Play::with_state(play::recorded_config(), Saved::parse(format1).expect("a released format"));
+    let mut node = Play::with_state(
+        play::recorded_config(),
+        picored::migrations::state(format1).expect("a released format"),
+    );
     node.rest(std::time::Duration::from_secs(10));
     assert!(node.stored.contains(r#""v":2"#), "{}", node.stored);
     node.stored

@@ -278,7 +278,7 @@ impl Play {
         self.peer_runs += 1;
         let (from, tag) =
             (SocketAddr::from(([127, 0, 0, 2], 7946)), format!("i:{}:00000001", self.peer_runs));
-        let meta = &encode_tags([("cluster", "default"), ("h.dns.web", &*tag), ("v", "0.2.0")].into_iter());
+        let meta = &encode_tags([("cluster", "default"), ("h.dns.web", &*tag), ("v", "0.10.0")].into_iter());
         let (mut builder, mut packet) = (Builder::default(), Vec::new());
         let alive = Alive {
             node: "b",

@@ -114,7 +114,7 @@ fn configuration(bytes: &[u8]) {
 fn state(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     for config in [config, recorded_config] {
-        let Ok(saved) = picored::agent::state::Saved::parse(text) else { return };
+        let Ok(saved) = picored::migrations::state(text) else { return };
         Play::with_state(config(), saved).rest(Duration::from_secs(120));
     }
 }

@@ -130,13 +130,13 @@ fn a_first_start_of_64_servers_makes_no_mail_and_a_test_makes_one() {
     assert_eq!(cluster.end(), ["this is a test, sent by n8"]);
 }
 
-/// Three nodes of version 0.2, which has neither `group` nor `retest`.
+/// Three nodes of the last release.
 fn old_cluster() -> Option<Cluster> {
-    let old = released("0.2").filter(|_| can_mail())?;
-    let single = |mail: &mut Value| {
+    let old = released().filter(|_| can_mail())?;
+    let without_group = |mail: &mut Value| {
         mail.as_object_mut().expect("an object").retain(|key, _| key != "group" && key != "retest")
     };
-    let mut cluster = Cluster::new(3, &["web"], "picored", single);
+    let mut cluster = Cluster::new(3, &["web"], "picored", without_group);
     cluster.nodes.iter_mut().for_each(|node| node.start_as(Command::new(&old)));
     cluster.wait_for_published(3);
     // One node is enough to publish. The others must be able to act too before the story begins.
@@ -151,7 +151,6 @@ fn upgrade(node: &mut Daemon) {
     wait_for("it to act", SOON, || node.log().matches("event=settled").count() == 2);
 }
 
-/// The runner comes last. An old node that took over from it would send what is left in its own queue.
 #[test]
 fn an_upgrade_makes_no_mail() {
     let Some(mut cluster) = old_cluster() else { return };

@@ -182,7 +182,7 @@ fn a_lock_that_is_held_exits_with_75() {
     });
 }
 
-/// picored locks its state folder, and older versions of this handler lock the file's folder.
+/// picored locks its state folder.
 #[test]
 fn a_file_may_be_in_a_folder_that_another_program_locks() {
     with_hosts(OTHERS, |hosts| {

@@ -276,34 +276,3 @@ fn ask(port: u16, name: &str) -> Vec<String> {
     found.sort();
     found
 }
-
-/// The older version locks the folder with a program that exits while the descriptor stays open.
-#[test]
-fn a_run_waits_for_a_run_of_an_older_version() {
-    if which("flock").is_none() {
-        return skip("flock is not installed (util-linux)");
-    }
-    with_hosts(OTHERS, |hosts| {
-        let script =
-            r#"exec 9<"$1" && flock 9 && echo locked && read -r _ && echo "192.0.2.50 older" >>"$1/hosts""#;
-        let mut older = Command::new("sh");
-        older.args(["-c", script, "sh"]).arg(&hosts.folder.path).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut older = older.spawn().expect("sh starts");
-        let mut said = [0; 7];
-        std::io::Read::read_exact(older.stdout.as_mut().expect("a pipe"), &mut said)
-            .expect("it has the lock");
-        // The older run ends during the first wait.
-        let tools = Folder::public();
-        let wait = "#!/bin/sh\necho >\"$OLDER\"\nexec /bin/sleep 1\n";
-        executable(&tools.path.join("sleep"), wait);
-        let mut handler = hosts.handler("192.0.2.1");
-        handler.env("PATH", format!("{}:{}", tools.path.display(), hosts.shell.path()));
-        handler.env("OLDER", format!("/proc/{}/fd/0", older.id()));
-        let (exit, said) = run(&mut handler);
-        assert_eq!(exit, 0, "{said}");
-        drop(older.stdin.take());
-        assert!(older.wait().expect("it ends").success(), "the handler waited for it");
-        let new = block("192.0.2.1 www.example.com www\n");
-        assert_eq!(hosts.read(), format!("{OTHERS}192.0.2.50 older\n{new}"));
-    });
-}

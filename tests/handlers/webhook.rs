@@ -278,7 +278,7 @@ fn times_in_the_json_are_numbers_or_null() {
             assert!(!text.contains("since:") && !text.contains("so far:"), "{bad:?}: {text}");
         }
 
-        // An older picored sets none of the variables.
+        // A run by hand sets none of the variables.
         assert_eq!(run(&mut hook.handler(shell, "ok", "json")).0, 0);
         let body = serde_json::from_slice(&hook.last().body).expect("JSON");
         assert_eq!(outage_fields(&body), json!(["", null, null, "", false]));

@@ -10,10 +10,6 @@ use crate::site::{self, NODES, THREE};
 const OLD: &str = "198.51.100.7";
 const NEW: &str = "198.51.100.99";
 
-/// The script from the manual of version 0.9, which operators have pasted, and its line for cron.
-const SCRIPT: &str = include_str!("follow-address-0.9.txt");
-const CRON_COMMAND: &str = "flock -n -o /run/follow-address.lock follow-address";
-
 fn deploy(net: &Net, nodes: &str, par1: Value) {
     let desk = net.at("desk");
     site::init(desk, "www.example.com --mail ops@example.com", nodes);
@@ -62,7 +58,7 @@ fn assert_is_repaired(net: &Net, servers: &[&str]) {
 }
 
 #[test]
-fn the_script_of_0_9_follows_a_router_whose_old_address_goes_to_a_stranger() {
+fn a_routers_old_address_leaves_dns_when_it_goes_to_a_stranger() {
     let Some(mut net) = site::with_bind(THREE, &format!("home A {OLD}")) else { return };
     let servers = ["fra1", "par1", "nyc1"];
 
@@ -75,12 +71,6 @@ fn the_script_of_0_9_follows_a_router_whose_old_address_goes_to_a_stranger() {
     router.run(&nat(OLD));
 
     deploy(&net, NODES, json!({ "publish": [OLD] }));
-    for server in servers.map(|name| net.at(name)) {
-        server.write("/usr/local/sbin/follow-address", SCRIPT);
-        server.run("chmod 755 /usr/local/sbin/follow-address; echo nameserver 192.0.2.53 >/etc/resolv.conf");
-    }
-    let follow = |name| net.at(name).code(CRON_COMMAND).1;
-    assert_eq!(servers.map(follow), ["", "", ""]);
     assert!(!par1.run("picored doctor --json").contains(r#""test":"address""#));
 
     router.run(&format!("ip address add {NEW}/32 dev eth0; ip address del {OLD}/32 dev eth0; {}", nat(NEW)));
@@ -92,27 +82,6 @@ fn the_script_of_0_9_follows_a_router_whose_old_address_goes_to_a_stranger() {
     within_90_s("the alarm", || mails(&net, &servers).contains(&format!("changed to {NEW}")));
     assert_objects(par1, OLD);
     assert!(!mails(&net, &servers).contains("all is well"));
-
-    let update = format!("server 192.0.2.53\ndel home.example.com A\nadd home.example.com 60 A {NEW}\nsend");
-    net.at("dns").run(&format!("echo '{update}' | nsupdate -k /etc/bind.key"));
-
-    net.at("nyc1").run("ip link set eth0 down");
-    println!("{}{}", follow("fra1"), follow("par1"));
-    within_90_s("the new address", || is_published(&net, NEW));
-
-    net.at("nyc1").run("ip link set eth0 up; ip route replace default dev eth0");
-    println!("{}", follow("nyc1"));
-    assert_is_repaired(&net, &servers);
-    assert!(!is_published(&net, OLD));
-    assert_eq!(servers.map(follow), ["", "", ""]);
-
-    // An outdated answer leads to the stranger.
-    let update = update.replace(NEW, OLD);
-    net.at("dns").run(&format!("echo '{update}' | nsupdate -k /etc/bind.key"));
-    for name in servers {
-        follow(name);
-        assert!(net.at(name).run("cat /etc/picored.json").contains(NEW));
-    }
 }
 
 #[test]

@@ -333,24 +333,6 @@ fn an_upgrade_that_cannot_run_changes_nothing() {
 }
 
 #[test]
-fn picored_https_comes_and_goes_with_the_daemon_and_its_absence_is_reported() {
-    comes_and_goes_with_the_daemon("picored-https", "which \"https\" checks need", |server| {
-        server.code("umask 077; picored init >/root/first.json; picored -c /root/first.json check-config")
-    });
-}
-
-#[test]
-fn picored_dns_comes_and_goes_with_the_daemon_and_its_absence_is_reported() {
-    comes_and_goes_with_the_daemon("picored-dns", "which the handlers for the APIs", |server| {
-        // Only picored-dns itself asks for the key.
-        server.code(
-            "DNS_NAME=www.example.test /etc/picored/handlers/powerdns >/tmp/said 2>&1
-            cat /tmp/said; grep -q POWERDNS_API_KEY /tmp/said",
-        )
-    });
-}
-
-#[test]
 fn one_file_replaces_three_programs_and_answers_to_their_names() {
     let Some(net) = net(&["n1"]) else { return };
     let (desk, server) = (net.at("desk"), net.at("n1"));
@@ -370,56 +352,6 @@ fn one_file_replaces_three_programs_and_answers_to_their_names() {
     desk.run(&format!(
         "cd {HOME}; scripts/install --program /usr/local/alone/picored n1; scripts/uninstall n1"
     ));
-    assert_eq!(server.run("ls /usr/local/bin"), "");
-}
-
-/// With a daemon of version 0.7, the installer must give `purpose` if `helper` is missing. `needs_it` must then fail and
-/// name it.
-fn comes_and_goes_with_the_daemon(helper: &str, purpose: &str, needs_it: fn(&Machine) -> (i32, String)) {
-    let Some(released) = crate::support::released("0.7") else { return };
-    let Some(net) = net(&["n1"]) else { return };
-    let (desk, server) = (net.at("desk"), net.at("n1"));
-    desk.show(&released, "/srv/released");
-    desk.run("cd /usr/local && cp /srv/released first && cp first second && echo >>second");
-    let install =
-        || desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/build/picored-arch n1"));
-    let sum = |machine: &Machine, path: &str| machine.run(&format!("sha256sum <{path}"));
-    let installed = || ["picored", helper].map(|name| sum(server, &format!("/usr/local/bin/{name}")));
-
-    desk.run("cd /usr/local && mkdir build && cp first build/picored-arch");
-    let (code, said) = install();
-    assert!(code == 0 && said.contains(&format!("no {helper}, {purpose}")), "{said}");
-    assert_eq!(server.run("ls /usr/local/bin"), "picored\n");
-    let (code, said) = needs_it(server);
-    assert!(code != 0 && said.contains(helper), "{said}");
-
-    // The one with the daemon's ending is preferred.
-    desk.run(&format!("cd /usr/local/build && cp ../{helper} {helper}-arch && echo other >{helper}"));
-    let (code, said) = install();
-    assert!(code == 0 && !said.contains(&format!("no {helper}")), "{said}");
-    let first = installed();
-    assert_eq!(first[1], sum(desk, &format!("/usr/local/{helper}")));
-    let (code, said) = needs_it(server);
-    assert_eq!(code, 0, "{said}");
-
-    // If it does not run, the daemon is not replaced either.
-    desk.run(&format!("cd /usr/local/build && cp ../second picored-arch && truncate -s 1000 {helper}-arch"));
-    let (code, said) = install();
-    assert!(code == 1 && said.contains(&format!("{helper} does not run")), "{said}");
-    assert_eq!(installed(), first);
-    assert_eq!(server.run("ls /usr/local/bin"), format!("picored\n{helper}\n"));
-
-    desk.run(&format!("cd /usr/local/build && {{ cat ../{helper}; echo; }} >{helper}-arch"));
-    assert_eq!(install().0, 0);
-    let second = ["picored", helper].map(|name| sum(desk, &format!("/usr/local/build/{name}-arch")));
-    assert_eq!(installed(), second);
-
-    desk.run(&format!("rm /usr/local/build/{helper}*"));
-    let (code, said) = install();
-    assert!(code == 0 && said.contains(&format!("{helper} is from an earlier installation")), "{said}");
-    assert_eq!(installed(), second);
-
-    desk.run(&format!("cd {HOME} && scripts/uninstall n1"));
     assert_eq!(server.run("ls /usr/local/bin"), "");
 }
 

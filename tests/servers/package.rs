@@ -142,24 +142,6 @@ fn the_archive_installs_itself_and_is_the_same_each_time() {
     assert_eq!(at.run("find /usr/local -type f -o -name picored"), "");
 }
 
-#[test]
-fn a_package_without_picored_https_installs_and_says_so() {
-    let Some(released) = crate::support::released("0.7") else { return };
-    let Some((net, folder)) = machine("alone") else { return };
-    let at = net.at("alone");
-    let alone = folder.path.join("picored");
-    fs::copy(released, &alone).expect("it is built");
-    dist(&folder.path, &alone, 1, "022");
-    at.show(&folder.path, "/packages");
-    at.run("mkdir -p /var/lib/dpkg/info /var/lib/dpkg/updates && : >/var/lib/dpkg/status");
-    let (code, said) =
-        at.code("rm -rf /etc/dpkg/dpkg.cfg.d && /bin/dpkg --force-bad-path -i /packages/*.deb");
-    assert!(code == 0 && said.contains("built without picored-https"), "{said}");
-    at.run("picored --version && ! test -e /usr/bin/picored-https");
-    let notices = at.run("cat /usr/share/doc/picored/copyright");
-    assert!(notices.contains("===== mio ") && !notices.contains("===== ring "));
-}
-
 /// Checks that both programs run, and that a handler gets as far as picored-dns's check of its settings.
 fn assert_helpers(at: &Machine, prefix: &str) {
     for helper in HELPERS {

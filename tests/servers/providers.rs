@@ -1,4 +1,4 @@
-//! The handlers that run picored-dns: their upgrade from version 0.4, and their work beside real name servers and firewalls.
+//! The handlers that run picored-dns: their upgrade from the last release, and their work beside real name servers and firewalls.
 
 use std::path::Path;
 use std::process::Command;
@@ -20,10 +20,10 @@ struct Cluster(Net);
 
 /// par1's handler is edited, and nyc1 has a prefix outside PATH.
 #[test]
-fn an_upgrade_from_0_4_one_server_at_a_time_keeps_powerdns_following() {
+fn an_upgrade_one_server_at_a_time_keeps_powerdns_following() {
     let Some(cluster) = Cluster::new() else { return };
     let [desk, fra1, par1, nyc1] = ["desk", "fra1", "par1", "nyc1"].map(|name| cluster.0.at(name));
-    let Some(_sources) = show_released(desk, "0.4") else { return };
+    let Some(_sources) = show_released(desk) else { return };
 
     desk.run(&format!("{INSTALL_RELEASED} fra1 par1 && {INSTALL_RELEASED} --prefix /opt nyc1"));
     par1.run("sed -i '1a echo \"$PICORED_REMOVE\" >>/var/log/removed' /etc/picored/handlers/powerdns");
@@ -281,56 +281,9 @@ fn configure(server: &Machine, names: &str) {
     server.write("/etc/picored.json", &config.to_string());
 }
 
-#[test]
-fn a_build_without_picored_dns_keeps_the_handlers_of_0_4_and_says_so() {
-    let Some(program) = bare::program() else { return };
-    let Some(mut net) = Net::new(&["ip", "nsenter", "ssh", "sshd", "curl", "python3"]) else { return };
-    net.add("n1", "192.0.2.11");
-    net.trust("n1", "192.0.2.11 n1");
-    let server = net.at("n1");
-    let Some(_sources) = show_released(server, "0.4") else { return };
-    server.show(Path::new(env!("CARGO_MANIFEST_DIR")), "/srv/picored");
-    // This version does not answer to the name picored-dns.
-    let Some(daemon) = support::released("0.7") else { return };
-    server.show(&daemon, "/srv/build/picored");
-    start_digitalocean(server, &[]);
-
-    server.run(&format!("ssh-keygen -q -A && /usr/sbin/sshd && {INSTALL_RELEASED} n1"));
-    let install = "/srv/picored/scripts/install --program /srv/build/picored n1";
-    let assert_handlers_from = |sources: &str| {
-        for name in PROVIDERS {
-            server.run(&format!("cmp {sources}/etc/handlers/{name} /etc/picored/handlers/{name}"));
-        }
-    };
-    let assert_publishes = |address: &str| {
-        let said = run_digitalocean(server, "", "www.example.test", address);
-        assert_eq!(at_digitalocean(server, "www"), [format!("60 {address}")], "{said}");
-    };
-
-    for (command, address) in [("/srv/picored/scripts/install-handlers", FRA1), (install, PAR1)] {
-        let said = server.run(command);
-        for name in PROVIDERS {
-            let note = format!("handlers/{name} was kept, because the new version needs picored-dns");
-            assert!(said.contains(&note), "{command}: {said}");
-        }
-        assert_handlers_from("/srv/released");
-        assert_publishes(address);
-    }
-
-    // The kept handlers do not count as edited.
-    server.show(&bare::beside(&program, "picored-dns"), "/srv/build/picored-dns");
-    let said = server.run(install);
-    assert!(!said.contains("was kept"), "{said}");
-    assert_handlers_from("/srv/picored");
-    assert_publishes(NYC1);
-
-    server.run("/srv/picored/scripts/uninstall n1");
-    assert_eq!(server.run("find /etc /usr/local -type f -path '*picored*'"), "");
-}
-
-/// Gives the machine a released version, as for [`INSTALL_RELEASED`]. Its sources last as long as the returned folder.
-fn show_released(machine: &Machine, version: &str) -> Option<Folder> {
-    let program = support::released(version)?;
+/// Gives the machine the last release, as for [`INSTALL_RELEASED`]. Its sources last as long as the returned folder.
+fn show_released(machine: &Machine) -> Option<Folder> {
+    let program = support::released()?;
     let (_, commit) = program.to_str().and_then(|path| path.rsplit_once('-')).expect("picored-COMMIT");
     let sources = Folder::new();
 
@@ -341,16 +294,14 @@ fn show_released(machine: &Machine, version: &str) -> Option<Folder> {
     assert_eq!(code, 0, "{said}");
 
     machine.show(&sources.path, "/srv/released");
-    machine.show(&program, &format!("/srv/picored-{version}"));
+    machine.show(&program, "/srv/picored-released");
     Some(sources)
 }
 
 /// Also returns the command with which that version deploys itself.
-pub fn show_released_deploy(desk: &Machine, version: &str) -> Option<(Folder, String)> {
-    let sources = show_released(desk, version)?;
-    // The released version is built without picored-https.
-    desk.run(&format!("cp /srv/picored/target/static/picored-https-x86_64 /srv/picored-https-{version}"));
-    Some((sources, format!("/srv/released/scripts/deploy --program /srv/picored-{version}")))
+pub fn show_released_deploy(desk: &Machine) -> Option<(Folder, String)> {
+    let sources = show_released(desk)?;
+    Some((sources, "/srv/released/scripts/deploy --program /srv/picored-released".into()))
 }
 
 fn hide_curl(server: &Machine) {
@@ -548,8 +499,7 @@ fn at_digitalocean(server: &Machine, name: &str) -> Vec<String> {
 
 /// Leaves time for lost gossip, and for the retries of a node that the firewall refuses.
 const PATIENCE: Duration = Duration::from_secs(180);
-const PROVIDERS: [&str; 6] = ["cloudflare", "desec", "digitalocean", "gandi", "hetzner", "powerdns"];
-const INSTALL_RELEASED: &str = "/srv/released/scripts/install --program /srv/picored-0.4";
+const INSTALL_RELEASED: &str = "/srv/released/scripts/install --program /srv/picored-released";
 /// Finds the program under either prefix, and leaves the daemon's PATH alone.
 const PICORED: &str = "$(command -v picored || echo /opt/bin/picored)";
 const RESYNC: &str = "PICORED_REASON=resync PICORED_PURPOSE=resync PICORED_SHARE=1/1 PICORED_SELF=n1 \

@@ -77,7 +77,7 @@ fn failover_times(table: &mut String) {
         ("shuts down,", failover::server_shuts_down),
         ("app returns,", failover::app_returns),
     ];
-    table.push_str("Until the handler starts, with the defaults | with the timing of version 0.1:\n");
+    table.push_str("Until the handler starts, with the defaults | with a slower timing:\n");
     for ((what, measure), nodes) in cases.iter().flat_map(|case| [3, 5, 20].map(|nodes| (case, nodes))) {
         let [now, before] = [false, true].map(|patient| {
             let times = failover::times(1..21, nodes, patient, *measure);

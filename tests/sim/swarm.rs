@@ -38,7 +38,7 @@ pub struct Recipe {
     backup: Option<Backup>,
     has_doors: bool,
     has_many_sites: bool,
-    has_old_nodes: bool,
+    has_long_tags: bool,
     /// The last server is new. The first has another file, and lacks the relay, until the faults stop.
     is_half_set_up: bool,
     /// There are more nodes than the first few in line, and those may die together.
@@ -68,9 +68,8 @@ fn cluster(seed: u64, recipe: &Recipe) -> World {
         world = with_random_settings(world, recipe);
     }
     world.settings.backup.clone_from(&recipe.backup);
-    if recipe.has_old_nodes {
-        world.settings.old_nodes = 1 + world.rng.below(nodes - 1);
-        world.settings.new_nodes_have_more = true;
+    if recipe.has_long_tags {
+        world.settings.long_tags_from = 1 + world.rng.below(nodes - 1);
     }
     if recipe.is_half_set_up {
         set_up_halfway(&mut world);
@@ -288,10 +287,9 @@ fn with_many_sites(seed: u64) -> Recipe {
     Recipe { has_many_sites: true, is_readme: false, ..Recipe::draw(seed) }
 }
 
-/// The new nodes need long tags, which the old ones cannot read.
 #[test]
-fn swarm_with_old_nodes() {
-    search(8, |seed| story(seed, Recipe { has_old_nodes: true, ..Recipe::draw(seed) }));
+fn swarm_with_long_tags_on_some_nodes() {
+    search(8, |seed| story(seed, Recipe { has_long_tags: true, ..Recipe::draw(seed) }));
 }
 
 #[test]
@@ -320,22 +318,22 @@ fn swarm_with_a_reserve() {
     search(8, |seed| story(seed, with_a_reserve(seed)));
 }
 
-/// Two thirds of these clusters have spare servers, and a fifth has old nodes.
+/// Two thirds of these clusters have spare servers, and a fifth has long tags on some nodes.
 fn with_a_reserve(seed: u64) -> Recipe {
     let backup = (!seed.is_multiple_of(3)).then(|| Backup::new(2 + seed as usize % 2, Vec::new()));
-    Recipe { has_reserve: true, backup, has_old_nodes: seed.is_multiple_of(5), ..Recipe::draw(seed) }
+    Recipe { has_reserve: true, backup, has_long_tags: seed.is_multiple_of(5), ..Recipe::draw(seed) }
 }
 
 /// A runner with a full disk writes DNS, is cut off at once, and crashes.
 #[test]
 fn a_resync_repairs_a_write_that_nobody_remembers() {
-    story(11_349_286, Recipe { has_old_nodes: true, ..Recipe::draw(11_349_286) });
+    story(11_349_286, Recipe { has_long_tags: true, ..Recipe::draw(11_349_286) });
 }
 
 /// A node wakes up, and alone takes a dead member for alive. Nobody is left to confirm its suspicion.
 #[test]
 fn the_list_of_a_peer_confirms_a_suspicion() {
-    story(44_000_449, Recipe { has_old_nodes: true, ..Recipe::draw(44_000_449) });
+    story(44_000_449, Recipe { has_long_tags: true, ..Recipe::draw(44_000_449) });
 }
 
 /// One side of a split reports an app as down, and the other that its node has left. The node returns, still down.
@@ -359,13 +357,13 @@ fn a_site_that_fails_to_start_delays_the_others_only_by_its_grace() {
 /// One node had last seen another leave. That one returned and died while the first was away.
 #[test]
 fn a_node_learns_that_a_member_has_failed_after_its_goodbye() {
-    story(12_153_780, Recipe { has_old_nodes: true, ..Recipe::draw(12_153_780) });
+    story(12_153_780, Recipe { has_long_tags: true, ..Recipe::draw(12_153_780) });
 }
 
 /// A member leaves, returns on the other side of a split, and dies there, before any list of voters has been stable.
 #[test]
 fn a_member_that_has_failed_after_its_goodbye_is_an_initial_voter() {
-    story(41_000_211, Recipe { has_old_nodes: true, ..Recipe::draw(41_000_211) });
+    story(41_000_211, Recipe { has_long_tags: true, ..Recipe::draw(41_000_211) });
 }
 
 /// Fifteen of twenty servers die in two waves, and the quorum is off.
@@ -397,7 +395,7 @@ fn a_first_run_keeps_a_failed_server_that_has_just_answered_like_a_healthy_one()
 fn a_standby_keeps_no_alarm_that_is_long_over() {
     // With the second seed, the server never returns.
     for seed in [26, 4_788_365] {
-        story(seed, Recipe { has_old_nodes: true, ..Recipe::draw(seed) });
+        story(seed, Recipe { has_long_tags: true, ..Recipe::draw(seed) });
     }
 }
 
@@ -429,14 +427,14 @@ fn an_alarm_with_a_used_number_is_closed() {
 /// A node without its state file had reported a lost quorum, and took a recovery in its peer's log for a later one.
 #[test]
 fn a_node_that_has_lost_its_state_ends_its_own_alarm() {
-    story(4_100_026, Recipe { has_old_nodes: true, ..Recipe::draw(4_100_026) });
+    story(4_100_026, Recipe { has_long_tags: true, ..Recipe::draw(4_100_026) });
 }
 
-/// With and without its state file, it joined with tags that did not allow for old members, and so without its apps.
+/// With and without its state file, it joins with metadata that lacks its apps.
 #[test]
-fn a_restarted_node_shows_its_apps_to_an_old_one_at_once() {
+fn a_restarted_node_with_long_tags_stays_published() {
     for seed in [8_317_457, 4_292_256] {
-        story(seed, Recipe { has_old_nodes: true, ..Recipe::draw(seed) });
+        story(seed, Recipe { has_long_tags: true, ..Recipe::draw(seed) });
     }
 }
 
@@ -535,7 +533,7 @@ fn with_doors(seed: u64) -> Recipe {
 /// Three servers die, while the DNS handler hangs on the runner.
 #[test]
 fn another_node_takes_over_from_a_handler_that_hangs() {
-    story(8_253_638, Recipe { has_old_nodes: true, ..Recipe::draw(8_253_638) });
+    story(8_253_638, Recipe { has_long_tags: true, ..Recipe::draw(8_253_638) });
 }
 
 /// The DNS handler of two apps hangs on two nodes, and four runners die one after another.

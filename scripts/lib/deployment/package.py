@@ -60,8 +60,7 @@ class Package:
         return self.named() + built(platform.machine()) if platform.system() == "Linux" else []
 
     def named(self) -> list[pathlib.Path]:
-        """The paths that --program may mean. The second is in the sources, where version 0.3 looked."""
-        return [folder / self.program for folder in (pathlib.Path.cwd(), ROOT)] if self.program else []
+        return [pathlib.Path(self.program).absolute()] if self.program else []
 
     def options(self) -> list[str]:
         return (["--user", self.user] if self.user else []) + (["--prefix", self.prefix] if self.prefix else [])

@@ -116,8 +116,7 @@ impl Agent {
     }
 }
 
-/// Whether the member can answer a round. Versions up to 0.3 keep no history.
+/// Whether the member can answer a round. Serf and memberlist announce no version.
 fn serves_history(member: &Member) -> bool {
-    let tags = member.tags();
-    member.heard && member.state.is_running() && tags.has(Name::Version) && !tags.predate(4)
+    member.heard && member.state.is_running() && member.tags().has(Name::Version)
 }

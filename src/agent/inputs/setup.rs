@@ -1,4 +1,5 @@
-//! Finds the servers whose `nodes`, checks or alerts differ from those of the others. `setup_alarm.rs` raises the alarm.
+//! Finds the servers whose `nodes`, checks or alerts differ from those of the others, or whose picored is too old.
+//! `setup_alarm.rs` raises the alarm.
 //!
 //! Each server announces a summary of its configuration file in the tag `t.setup`: the number of servers, and a hash of
 //! each of the three parts, as in `3.9f1c.20ab.0`. The file itself never travels.
@@ -7,8 +8,8 @@ use core::fmt;
 
 use crate::encoding::packed::packed;
 use crate::membership::Member;
-use crate::tags::Name;
-use crate::text::alike;
+use crate::tags::{Name, is_too_old, too_old_text};
+use crate::text::{alike, printable};
 
 /// The names of the parts of the configuration that are compared.
 const PARTS: [&str; 3] = ["nodes", "checks", "alerts"];
@@ -26,16 +27,24 @@ packed! {
     struct Setup { servers, hashes }
 }
 
+/// What is wrong with the set-up of some servers.
+pub struct SetupFault<'a> {
+    pub text: String,
+    /// Set if the alarm should not wait for the operator to reach the other servers.
+    pub is_urgent: bool,
+    /// The server that raises the alarm: the first by name that has alerts.
+    pub reporter: Option<&'a str>,
+}
+
 /// The servers whose set-up is not that of most others.
-pub struct SetupDifference<'a> {
+struct SetupDifference<'a> {
     /// The servers that differ from `usual`.
     odd: Vec<ServerSetup<'a>>,
     /// One of the servers that have the most common set-up.
     usual: ServerSetup<'a>,
     /// Set if some file lists fewer servers than were compared.
-    pub lacks_a_server: bool,
-    /// The server that raises the alarm: the first by name that has alerts.
-    pub reporter: Option<&'a str>,
+    lacks_a_server: bool,
+    reporter: Option<&'a str>,
 }
 
 #[derive(Clone, Copy)]
@@ -52,7 +61,7 @@ impl Setup {
         Self { servers: servers as u16, hashes: hashes.map(fold) }
     }
 
-    /// Reads the value of the tag `t.setup`. An old version has no such tag, nor has a node whose file has no `nodes`.
+    /// Reads the value of the tag `t.setup`. A node whose file has no `nodes` has no such tag.
     pub fn parse(tag: &str) -> Option<Self> {
         let mut fields = tag.split('.').map(|field| u16::from_str_radix(field, 16).ok());
         Some(Self { servers: fields.next()??, hashes: [fields.next()??, fields.next()??, fields.next()??] })
@@ -74,17 +83,46 @@ impl Setup {
     }
 }
 
-impl<'a> SetupDifference<'a> {
-    /// Compares the running members that this process has heard of, and not only read from its state file. It skips the
-    /// servers in the setting `retired`, which are out of service and keep their old file.
+impl<'a> SetupFault<'a> {
+    /// Compares the running members that this process has heard of, and not only read from its state file.
     pub fn among_running(members: impl Iterator<Item = &'a Member>, retired: &[Box<str>]) -> Option<Self> {
         Self::among(&mut members.filter(|member| member.state.is_running() && member.heard), retired)
     }
 
-    /// Compares `members`, apart from the `retired` ones. `None` if all have the same set-up.
+    /// Compares `members`. It skips the `retired` ones, which are out of service and keep their old file.
     pub fn among(members: &mut dyn Iterator<Item = &'a Member>, retired: &[Box<str>]) -> Option<Self> {
-        let mut all = Vec::new();
+        let (mut current, mut too_old) = (Vec::new(), None);
         for member in members.filter(|member| retired.iter().all(|name| **name != *member.name)) {
+            match member.tags().get(Name::Version).filter(|version| is_too_old(version)) {
+                Some(version) => too_old = Some(too_old_text(&printable(&member.name), version)),
+                None => current.push(member),
+            }
+        }
+
+        if let Some(text) = too_old {
+            let reporter =
+                current.iter().filter(|member| may_have_alerts(member)).map(|member| &*member.name).min();
+            return Some(Self { text, is_urgent: true, reporter });
+        }
+        let difference = SetupDifference::among(&current)?;
+        Some(Self {
+            text: difference.to_string(),
+            is_urgent: difference.lacks_a_server,
+            reporter: difference.reporter,
+        })
+    }
+}
+
+fn may_have_alerts(member: &Member) -> bool {
+    let tags = member.tags();
+    tags.has(Name::Version) && tags.get(Name::Setup).and_then(Setup::parse).is_none_or(Setup::has_alerts)
+}
+
+impl<'a> SetupDifference<'a> {
+    /// `None` if all have the same set-up.
+    fn among(members: &[&'a Member]) -> Option<Self> {
+        let mut all = Vec::new();
+        for member in members {
             if let Some(setup) = member.tags().get(Name::Setup).and_then(Setup::parse) {
                 all.push(ServerSetup { node: &member.name, setup });
             }

@@ -3,16 +3,15 @@
 
 use core::time::Duration;
 
-use super::setup::SetupDifference;
+use super::setup::SetupFault;
 use crate::delivery::EventKind;
 use crate::membership::{Member, State};
 use crate::time::Instant;
 
 /// How long the files may differ before the alarm. It leaves time to install a new file on one server after the other.
 const ALARM_AFTER: Duration = Duration::from_secs(600);
-/// How long a file may lack a running server before the alarm. That is more urgent, because no certificate challenges
-/// are relayed for such a server.
-const UNLISTED_ALARM_AFTER: Duration = Duration::from_secs(30);
+/// The same for a server that is too old, or that a file lacks. No certificate challenges are relayed for the latter.
+const URGENT_ALARM_AFTER: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub struct SetupAlarm {
@@ -35,13 +34,13 @@ impl SetupAlarm {
         retired: &[Box<str>],
     ) -> Option<(EventKind, String)> {
         self.due = None;
-        let Some(difference) = SetupDifference::among_running(members.clone(), retired) else {
+        let Some(fault) = SetupFault::among_running(members.clone(), retired) else {
             self.differs_since = None;
             return self.end(members, retired);
         };
 
         // Wait until the difference has lasted long enough.
-        let wait = if difference.lacks_a_server { UNLISTED_ALARM_AFTER } else { ALARM_AFTER };
+        let wait = if fault.is_urgent { URGENT_ALARM_AFTER } else { ALARM_AFTER };
         let due = *self.differs_since.get_or_insert(now) + wait;
         if now < due {
             self.due = Some(due);
@@ -51,12 +50,12 @@ impl SetupAlarm {
             return None;
         }
         // There is no reporter if no server has alerts in its file.
-        let Some(reporter) = difference.reporter else {
+        let Some(reporter) = fault.reporter else {
             self.is_raised = None;
             return None;
         };
         self.is_raised = Some(true);
-        if reporter == me { Some((EventKind::SetupDiffers, difference.to_string())) } else { None }
+        if reporter == me { Some((EventKind::SetupDiffers, fault.text)) } else { None }
     }
 
     /// Ends the alarm if all members agree. Failed members count here, because they still have their file.
@@ -66,7 +65,7 @@ impl SetupAlarm {
         retired: &[Box<str>],
     ) -> Option<(EventKind, String)> {
         let mut staying = members.filter(|member| member.state != State::Left);
-        if self.is_raised == Some(false) || SetupDifference::among(&mut staying, retired).is_some() {
+        if self.is_raised == Some(false) || SetupFault::among(&mut staying, retired).is_some() {
             return None;
         }
         self.is_raised = Some(false);

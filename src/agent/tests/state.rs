@@ -268,7 +268,7 @@ fn the_state_is_dropped_only_when_the_server_has_moved_to_another_cluster() {
     }))
     .into();
     let current = Saved::parse(&file.to_string()).unwrap();
-    let of_0_7 = Saved { keys: Vec::new(), ..current.clone() };
+    let without_keys = Saved { keys: Vec::new(), ..current.clone() };
 
     for (what, saved, keys, servers, is_kept) in [
         ("the others were replaced", &current, &[1][..], "osa1", true),
@@ -276,9 +276,9 @@ fn the_state_is_dropped_only_when_the_server_has_moved_to_another_cluster() {
         ("it has missed a change of the key", &current, &[2], "par1 nyc1 osa1", true),
         ("it has moved", &current, &[2], "osa1", false),
         ("it has moved together with par1", &current, &[2], "par1", false),
-        ("an old state, and nyc1 was retired", &of_0_7, &[2], "par1", true),
-        ("an old state, and a file without nodes", &of_0_7, &[2], "", true),
-        ("an old state, and it has moved", &of_0_7, &[2], "osa1", false),
+        ("an old state, and nyc1 was retired", &without_keys, &[2], "par1", true),
+        ("an old state, and a file without nodes", &without_keys, &[2], "", true),
+        ("an old state, and it has moved", &without_keys, &[2], "osa1", false),
     ] {
         let mut config = with_keys(keys);
         config.membership.members = servers.split_whitespace().map(Into::into).collect();
@@ -306,7 +306,7 @@ fn an_unreadable_state_file_has_a_clear_error() {
     assert!(error("{\"v\": 1, \"no").starts_with("it is damaged: "));
     assert!(error("{\"v\": 3}").starts_with("it has format 3, but this picored"));
     assert!(
-        Saved::parse("{\"v\": 1, \"node\": \"a\", \"later\": {}}").is_ok(),
+        Saved::parse("{\"v\": 2, \"node\": \"a\", \"later\": {}}").is_ok(),
         "parts may be missing or new"
     );
 }

@@ -38,12 +38,12 @@ replies! {
         pub copy: Option<Word<CopyState>>,
         /// For how long this server has been out of DNS. The true time may be longer.
         pub unpublished_secs: Option<u64>,
-        /// What the last test of the hand-over has found on this server. Older versions send none.
+        /// What the last test of the hand-over has found on this server.
         pub hand_over: Word<Protection>,
         pub instances: Vec<Instance>,
         /// The app's checks. They are sent only with `verbose`.
         pub checks: Vec<Check>,
-        /// The state of the app on all servers together. Older versions send none.
+        /// The state of the app on all servers together.
         pub site: Word<SiteState>,
     }
 
@@ -54,7 +54,7 @@ replies! {
         pub member: Word<State>,
         pub state: Word<AppState>,
         pub forced: bool,
-        /// How the instance is, such as `well` or `slow`. Older versions send none.
+        /// How the instance is, such as `well` or `slow`.
         pub verdict: Word<Verdict>,
         /// Set if this instance could serve the visitors of the node that sends this reply, while that node is out for
         /// a turn. An instance in maintenance counts too, because it will be back.

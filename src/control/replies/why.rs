@@ -33,7 +33,7 @@ replies! {
         /// Set if this node does not serve the app.
         pub not_served: bool,
         /// The answer of the command `picored holds`: whether this server is published for the app, and this node may
-        /// act. Older versions send none.
+        /// act.
         pub holds: Option<bool>,
         /// The app's primary. Only an app with `"publish_max": 1` has one. It is `null` while this node still waits for
         /// its peers after its start.
@@ -41,7 +41,7 @@ replies! {
         /// What to do if the primary is dead.
         pub advice: Option<String>,
         pub jobs: Vec<WhyJob>,
-        /// The state of the app on all servers together. Older versions send none.
+        /// The state of the app on all servers together.
         pub site: Word<SiteState>,
     }
 

@@ -11,8 +11,8 @@ use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::event_kind::{EventKind, Role};
 use crate::delivery::inputs::occurrence::Occurrence;
 
-/// A handler with `"quorum": "off"` that lists any recovery in `events` also gets these recoveries. Configurations from
-/// older versions do not list them, and some of their alarms would otherwise never be closed.
+/// A handler with `"quorum": "off"` that lists any recovery in `events` also gets these recoveries. Older configuration
+/// files do not list them, and some of their alarms would otherwise never be closed.
 const IMPLIED_RECOVERIES: [EventKind; 4] =
     [EventKind::NodeLeft, EventKind::AppRemoved, EventKind::HandlerRecovered, EventKind::WitnessRecovered];
 

@@ -10,13 +10,14 @@
 
 use super::EventQueue;
 use super::batch::Batch;
-use super::old_versions::event_hash;
 use super::publication::Publication;
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::tag::NUMBER_MAX;
 use crate::delivery::records::alert_log::SentAlert;
 use crate::delivery::records::record::{Record, RunEntry};
+use crate::encoding::hash::Fnv;
 use crate::time::Instant;
 
 /// The run that is under way.
@@ -76,8 +77,7 @@ impl EventQueue {
         self.times.ready_since = None;
 
         let Some(OutgoingAlert { alert: last, .. }) = alerts.last() else { return };
-        // The hash is that of the run's last event. Old versions use it to find that event in their own queues.
-        let confirmed = RunEntry { hash: Some(event_hash(&last.event, last.event.incarnation)), ..last.run };
+        let confirmed = RunEntry { hash: Some(event_hash(&last.event)), ..last.run };
         self.replica.record.add_run(&last.sender, confirmed);
 
         for OutgoingAlert { mut alert, is_over } in alerts {
@@ -126,4 +126,13 @@ impl EventQueue {
         self.replica.record.add_run(&self.replica.me, run);
         run
     }
+}
+
+/// The hash that a handler's tag shows for the last event that it has delivered.
+fn event_hash(event: &Occurrence) -> u32 {
+    let mut hash = Fnv::start();
+    hash.field(event.kind.as_str().as_bytes());
+    hash.field(event.app.as_deref().unwrap_or_default().as_bytes());
+    hash.field(event.node.as_bytes());
+    hash.write(&event.incarnation.to_be_bytes()).hash()
 }

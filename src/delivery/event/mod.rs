@@ -15,7 +15,7 @@
 //! | `schedule`, `batch`, `grouping` | Chooses the events for the next run, and its time. |
 //! | `sending`, `message/`, `publication` | Starts the run, with a message that also says what is in DNS. |
 //! | `in_flight` | Enters the run into the log. |
-//! | `replication`, `old_versions`, `state_file` | Learns what other nodes, and this node before its restart, have sent. |
+//! | `replication`, `state_file` | Learns what other nodes, and this node before its restart, have sent. |
 
 mod audiences;
 mod backlog;
@@ -25,7 +25,6 @@ mod grouping;
 mod in_flight;
 mod message;
 mod next_run;
-mod old_versions;
 mod outages;
 mod publication;
 mod reconcile;
@@ -130,10 +129,6 @@ impl EventQueue {
             }
         }
 
-        // The handler has `where: one`, so nodes of old versions may have sent some of the events.
-        if config.place.is_one() {
-            self.read_old_versions(pass.world);
-        }
         if !self.sends_all(config) {
             self.keep_in_reserve(pass, handler, findings.outages, runner);
         }

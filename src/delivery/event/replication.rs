@@ -7,7 +7,6 @@
 use core::time::Duration;
 
 use super::EventQueue;
-use super::old_versions::keeps_a_log;
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::tag::{Availability, Tag};
 use crate::delivery::records::alert_log::{AlertLog, SavedAlert, SentAlert};
@@ -28,7 +27,7 @@ impl EventQueue {
         for member in pass.world.others() {
             let Some(tag) = Tag::of(member, &self.state.key) else { continue };
             self.note_run_number(tag.number);
-            if member.state.is_running() && keeps_a_log(member) {
+            if member.state.is_running() {
                 self.replica.handle_tag(pass.now, &member.name, tag);
             }
         }

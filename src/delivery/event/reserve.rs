@@ -27,8 +27,6 @@ const RUNNER_IDLE_AFTER: Duration = Duration::from_secs(15);
 #[derive(Default)]
 pub(super) struct Reserve {
     idle_runner: Option<IdleRunner>,
-    /// Set if the backlog was restored from the queue of version 0.1 or 0.2, which keeps events that the runner never saw.
-    pub has_old_queue: bool,
 }
 
 /// Another node is the runner, and its tag shows neither a run nor a failure.
@@ -59,11 +57,6 @@ impl EventQueue {
         self.reserve.idle_runner = runner.and_then(|runner| self.watch_runner(pass, handler, runner));
         let Some(idle) = self.reserve.idle_runner else { return };
 
-        // The outages in an old version's queue that are over are dropped at once.
-        if self.reserve.has_old_queue {
-            self.reserve.has_old_queue = false;
-            self.backlog.drop_ended(pass, Duration::ZERO);
-        }
         if !self.backlog.is_empty() && pass.has_reached(idle.since + RUNNER_IDLE_AFTER) {
             // The settings `min_interval` and `group` may delay the runner's message, so the events are kept that much
             // longer.

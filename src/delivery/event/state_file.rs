@@ -30,9 +30,6 @@ impl EventQueue {
 
     /// Loads the handler's state after a restart.
     pub fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedQueue) {
-        // Versions 0.1 and 0.2 saved no runs. Their queue may have events about outages that are long over, which
-        // `reserve.rs` drops.
-        self.reserve.has_old_queue = saved.runs.is_none() && !saved.events.is_empty();
         if let Some(runs) = saved.runs.filter(Record::is_valid) {
             self.log = AlertLog::restore(&saved.words, &runs);
             self.replica.record = runs;

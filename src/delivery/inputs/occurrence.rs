@@ -202,7 +202,7 @@ impl Occurrence {
         self.kind == other.kind && self.has_cause_of(other) && !differs_in_planning && !differs_in_address
     }
 
-    /// Whether the keys of both events match. An empty key matches any other, because version 0.3 has no keys. The keys
+    /// Whether the keys of both events match. An empty key matches any other, because a stored event may lack one. The keys
     /// for a failed turn and for a missing text are exceptions: they must be on both events or on neither.
     fn has_cause_of(&self, other: &Self) -> bool {
         let keys_match = self.key() == other.key() || self.key().is_empty() || other.key().is_empty();

@@ -10,7 +10,6 @@ use super::Job;
 use crate::delivery::inputs::config::{Config, Mode};
 use crate::delivery::inputs::occurrence::one_line;
 use crate::delivery::inputs::tag::{Availability, Hash, Tag};
-use crate::delivery::peers::fetch;
 use crate::delivery::peers::peer_runs::PeerRuns;
 use crate::delivery::records::record::{Record, RunEntry, Said};
 use crate::delivery::runs::context::{Outbox, Pass};
@@ -63,9 +62,7 @@ impl Job {
         let Some(app) = pass.world.app(&self.app) else { return };
         let recognized = self.replica.recognize(app.decision_for(&config.name).desired.as_ref());
 
-        // Version 0.1 cannot be asked for its record. If the set is recognized, there is no reason to wait.
-        let is_old_version = pass.world.member(node).is_some_and(|member| !fetch::serves_records(member));
-        if is_lost || (is_old_version && recognized.is_some()) {
+        if is_lost {
             // These addresses become doubtful if the set is not recognized. A `sync` run replaces the whole set, so it
             // drops the servers that have left or are in maintenance anyway. A `picored1` handler needs a call for each
             // of them.

@@ -147,7 +147,7 @@ fn can_answer(member: &Member, keys: &[&str]) -> bool {
     let may_have_job = keys
         .iter()
         .any(|key| member.knowledge() == Knowledge::Partial || member.tags().has(Name::Handler(key)));
-    may_have_job && serves_records(member)
+    may_have_job && member.tags().has(Name::Version)
 }
 
 /// The peer to ask for a missing run now. The node that made the run is asked first, and after that any peer.
@@ -163,9 +163,4 @@ fn peer_for_missing_run<'a>(
     run.asked_at = Some(pass.now);
     let peer = if is_first && peers.contains(&node) { node } else { peers[pass.out.rng.below(peers.len())] };
     Some(peer.clone())
-}
-
-/// Whether `member` answers a request for records. Version 0.1 has the same tags, but does not know the request.
-pub fn serves_records(member: &Member) -> bool {
-    member.tags().has(Name::Version) && !member.tags().predate(2)
 }

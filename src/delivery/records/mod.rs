@@ -3,5 +3,5 @@
 pub(super) mod alert_log;
 mod change;
 mod merge;
-pub(super) mod record;
+pub(crate) mod record;
 pub(super) mod replica;

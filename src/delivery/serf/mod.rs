@@ -20,7 +20,6 @@ use super::runs::run_state::RunState;
 use crate::collections::sorted_map::SortedMap;
 use crate::limits::{HANDLER_QUEUE_MAX, SERF_LINES_MAX};
 use crate::membership::Member;
-use crate::tags::{Name, from_text};
 use crate::time::Instant;
 use crate::wire::serf;
 use coalesce::{Flushed, MemberBatch};
@@ -123,7 +122,7 @@ impl SerfQueue {
 /// `memberEventStdin`). Tags are passed on byte for byte. They are sorted by name; Serf's order is random.
 pub fn line(member: &Member) -> Rc<[u8]> {
     let tags: SortedMap<&[u8], &[u8]> = serf::raw_tags(&member.meta).collect();
-    let pairs: Vec<Vec<u8>> = tags.iter().map(|(name, value)| tag_pair(member, name, value)).collect();
+    let pairs: Vec<Vec<u8>> = tags.iter().map(|(name, value)| [*name, b"=", *value].concat()).collect();
     let role = tags.get(&b"role"[..]).copied().unwrap_or_default();
     let addr = member.addr.ip().to_canonical().to_string();
     let fields =
@@ -131,18 +130,6 @@ pub fn line(member: &Member) -> Rc<[u8]> {
     let mut line = fields.join(&b'\t');
     line.push(b'\n');
     line.into()
-}
-
-/// One tag of `member` as `name=value`.
-fn tag_pair(member: &Member, name: &[u8], value: &[u8]) -> Vec<u8> {
-    match str::from_utf8(name).ok().and_then(Name::parse) {
-        // This tag has the output of an app's check. Version 0.2 leaves commas in it, which a script would take for the
-        // end of the tag. `from_text` encodes the text as later versions do.
-        Some(Name::Why(app)) if member.tags().has(Name::App(app)) => {
-            [name, b"=", from_text(&String::from_utf8_lossy(value)).as_bytes()].concat()
-        }
-        _ => [name, b"=", value].concat(),
-    }
 }
 
 /// Escapes tabs and line breaks, like Serf's `eventClean`. Nothing else is escaped, not even a backslash.

@@ -176,7 +176,7 @@ fn delivered_by_par1(scene: &mut Scene, config: &Config, count: usize) {
         }
     }
     let tag = other.tag_shown().replace("r:", "i:");
-    scene.tag("par1", &[(&format!("h.{}", config.name), &tag), ("v", "0.3.0")]);
+    scene.tag("par1", &[(&format!("h.{}", config.name), &tag), ("v", "0.10.0")]);
     scene.look();
     assert_eq!(scene.asked_peer().as_deref(), Some("par1"));
     scene.delivery.handle_records(scene.now, "par1", Some(&other.delivery.shared_records()));
@@ -206,54 +206,6 @@ fn a_new_runner_delivers_what_the_record_lacks() {
     assert_eq!(scene.tag_shown(), "r:3:?");
     scene.end(id, 0);
     assert_eq!(told(&mut scene, 0), ["par1"]);
-}
-
-/// par1 has version 0.2. Its tag shows `run`, such as `i:2`, and that it last delivered `event`, such as `app-up web n1`.
-fn delivered_by_0_2(scene: &mut Scene, config: &Config, run: &str, event: &str, incarnation: u32) {
-    let mut hash = crate::encoding::hash::Fnv::start();
-    event.split(' ').for_each(|word| _ = hash.field(word.as_bytes()));
-    let tag = format!("{run}:{:08x}", hash.write(&incarnation.to_be_bytes()).hash());
-    scene.tag("par1", &[(&format!("h.{}", config.name), &tag), ("v", "0.2.0"), ("a.web", "up")]);
-    scene.look();
-    scene.delivery.handle_records(scene.now, "par1", Some(b"[]"));
-}
-
-#[test]
-fn an_alarm_that_version_0_2_has_closed_is_not_closed_again() {
-    for (node, offset, wait) in [("n1", 0, 1), ("n1", -1, 1), ("n1", 1, 1), ("par1", -2, 1), ("n1", 0, 600)] {
-        let config = with_runner(OWN, event(Place::One));
-        let mut scene = Scene::new(config.clone()).other("par1", &[]);
-        tell(&mut scene, &[node]);
-        assert_eq!(told(&mut scene, 0), [node]);
-        set_app(&mut scene, node, "web", "up");
-        let incarnation = scene.member(node).incarnation.wrapping_add_signed(offset);
-        delivered_by_0_2(&mut scene, &config, "i:2", &format!("app-up web {node}"), incarnation);
-        scene.run_for(secs(wait));
-        kill_par1(&mut scene);
-        assert_eq!(told(&mut scene, 0), ["par1"], "offset {offset}, after {wait} s");
-    }
-}
-
-#[test]
-fn a_new_runner_delivers_only_what_version_0_2_has_not() {
-    for (run, event, expected) in [
-        ("i:2", "app-up", &["n2", "n1", "par1"][..]),
-        ("i:1", "app-down", &["n2", "n1", "n1", "par1"]),
-        ("r:2", "app-down", &["n2", "n1", "n1", "par1"]),
-    ] {
-        let (mut scene, config) = standby();
-        // Version 0.2 misses an outage that was there from the start.
-        tell(&mut scene, &["n2"]);
-        for state in ["down", "up", "down"] {
-            set_app(&mut scene, "n1", "web", state);
-            scene.look();
-        }
-        let incarnation = scene.member("n1").incarnation - 1;
-        delivered_by_0_2(&mut scene, &config, run, &format!("{event} web n1"), incarnation);
-        kill_par1(&mut scene);
-        scene.run_for(secs(if run == "r:2" { 45 } else { 1 }));
-        assert_eq!(told(&mut scene, 0), expected, "{run}");
-    }
 }
 
 #[test]

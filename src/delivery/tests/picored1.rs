@@ -257,7 +257,10 @@ fn a_call_that_failed_before_an_upgrade_is_repaired() {
         "app": "web", "record": {"own": "i:3:?", "greatest": [3, OWN, "?"]},
         "outside": [["192.0.2.1", "n1"], ["192.0.2.2", "n2"]], "outside_lc": 2,
     });
-    let saved = saved::format1::read(&serde_json::json!({"handlers": [{"name": "dns", "jobs": [job]}]}), OWN);
+    let saved = crate::migrations::handlers_of_format1::read(
+        &serde_json::json!({"handlers": [{"name": "dns", "jobs": [job]}]}),
+        OWN,
+    );
     let mut scene = Scene::new(config(Mode::Picored1, Place::One));
     scene.delivery.restore(scene.now, 0, saved.expect("format 1"));
     scene.run_for(secs(3));

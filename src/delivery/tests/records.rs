@@ -97,7 +97,7 @@ proptest! {
 
 fn beside(peers: &[&str]) -> Scene {
     peers.iter().fold(Scene::new(sync_one()), |scene, peer| {
-        scene.other(peer, &[("h.dns.web", "n:0:-"), ("v", "0.2.0")])
+        scene.other(peer, &[("h.dns.web", "n:0:-"), ("v", "0.10.0")])
     })
 }
 
@@ -135,12 +135,10 @@ fn a_new_node_waits_for_its_peers_records_even_if_no_tag_shows_a_run() {
 }
 
 #[test]
-fn only_a_few_peers_are_asked_at_the_start_and_never_an_old_version() {
+fn only_a_few_peers_are_asked_at_the_start() {
     let names: Vec<String> = (0..50).map(|n| format!("n{n}")).collect();
     let mut scene = beside(&names.iter().map(String::as_str).collect::<Vec<_>>());
     assert_eq!(answer(&mut scene, Some(b"[]")).len(), FETCH_PEERS_MAX);
-    let mut scene = beside(&["nyc1"]).other("par1", &[("h.dns.web", "r:1:?"), ("v", "0.1.0")]);
-    assert_eq!(answer(&mut scene, Some(b"[]")), ["nyc1"]);
 }
 
 #[test]
@@ -157,7 +155,7 @@ fn a_silent_peer_delays_no_run_and_is_asked_again() {
 fn a_run_is_fetched_from_its_node_then_from_others_and_is_lost_after_ten_seconds() {
     let mut scene = beside(&["nyc1", "par1"]);
     answer(&mut scene, Some(&json("sync one", first())));
-    scene.tag("par1", &[("h.dns.web", "n:2:12345678"), ("v", "0.2.0")]);
+    scene.tag("par1", &[("h.dns.web", "n:2:12345678"), ("v", "0.10.0")]);
     let mut asked = Vec::new();
     for _ in 0..10 {
         asked.extend(answer(&mut scene, None));

@@ -27,7 +27,7 @@ impl Occasion {
         let priority = match environment.get("PICORED_PURPOSE") {
             Some("repair") if is_resync => return Self::Repair,
             Some("resync") | None if is_resync => return Self::Resync,
-            // Without `PICORED_SHARE`, the run was started by hand, or by an old daemon. It must not be postponed,
+            // Without `PICORED_SHARE`, the run was started by hand. It must not be postponed,
             // because nobody would repeat it or it would count as failed. So it gets the highest priority.
             _ if environment.get("PICORED_SHARE").is_none() => Priority::Failover,
             Some("retest") => Priority::Routine,

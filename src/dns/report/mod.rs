@@ -42,8 +42,7 @@ pub struct RunReport {
     /// The API token, so that a message which contains it can be hidden.
     token: String,
     is_dry_run: bool,
-    /// Whether the daemon understands a line with [`RETRY_AFTER`], which asks it to repeat the run later instead of
-    /// counting a failure. Versions up to 0.4 do not.
+    /// Set if a daemon has started the run. A line with [`RETRY_AFTER`] asks it to repeat the run later.
     can_postpone: bool,
     /// The names of `DNS_NAME`, in its order.
     names: Vec<String>,
@@ -72,7 +71,6 @@ impl RunReport {
             handler: profile.name,
             token: environment.get(profile.token_setting).unwrap_or_default().into(),
             is_dry_run: environment.is_on("PICORED_DRY_RUN"),
-            // Only the daemons that understand `RETRY_AFTER` set this variable.
             can_postpone: environment.get("PICORED_SHARE").is_some(),
             names,
             changes: Mutex::default(),
@@ -105,8 +103,8 @@ impl RunReport {
         0
     }
 
-    /// The wait after which the daemon is asked to repeat the run. `None` if `error` names no wait, or the daemon is
-    /// too old.
+    /// The wait after which the daemon is asked to repeat the run. `None` if `error` names no wait, or the run was
+    /// started by hand.
     pub fn postponement(&self, error: &Error) -> Option<Duration> {
         error.retry_after.filter(|_| self.can_postpone)
     }

@@ -105,7 +105,7 @@ impl History {
     }
 }
 
-/// The text of the file. Version 0.4 expects two more numbers in its first line.
+/// The text of the file. The last two numbers of its first line are unused.
 impl fmt::Display for History {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{HEAD}{} 0 0", self.until)?;

@@ -131,7 +131,7 @@ impl OwnCopy {
         // moment before that tag arrives. It has still missed that release, so the lead from before that news is used.
         let known =
             if facts.is_held_out { self.lead_before(now).or(self.known_lead) } else { self.known_lead };
-        // The state file of version 0.5 has no lead, so `known` may be `None` although the copy differed before.
+        // An old state file has no lead, so `known` may be `None` although the copy differed before.
         let can_compare = self.state == CopyState::Current || known.is_some();
 
         self.was_away(now, facts) && can_compare && lead(own, facts.peers) > known

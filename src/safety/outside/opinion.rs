@@ -67,7 +67,7 @@ pub fn reports_failure(tag: &str) -> bool {
     tag.split(',').any(|entry| !entry.is_empty() && !entry.ends_with(Opinion::Answers.as_str()))
 }
 
-/// The name under which a single address is observed. Older versions take it for a server that they do not know.
+/// The name under which a single address is observed.
 pub fn subject(addr: IpAddr) -> Rc<str> {
     format!("@{addr}").into()
 }

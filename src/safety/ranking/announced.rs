@@ -69,12 +69,9 @@ impl Instance {
         let addrs = view::app_addresses(member, app);
         // The *position* says which data a primary or standby has, and its `stage` what it may do now.
         let position = Position::read(member, app);
-        // Version 0.8 announces no position. It has only the tag `w.w.APP`, for a standby that has not proved that it
-        // refuses writes.
-        let is_unproven = position == Position::default() && tags.has(Name::Writable(app));
 
         Some(Self {
-            stage: if is_unproven { Stage::Unproven } else { position.stage },
+            stage: position.stage,
             copied_at: position.copied_at.try_into().unwrap_or(u32::MAX),
             forced,
             // This tag says until when the member has the turn.

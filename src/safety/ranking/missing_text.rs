@@ -19,11 +19,6 @@ impl Ranking<'_> {
         if !lacking().any(|server| server.member.is_running() || server.serves_unchecked()) {
             return false;
         }
-        // A runner before version 0.9 does not know this mode. It would see the servers come up, and report that the
-        // site has recovered.
-        if self.membership.members().any(|member| member.state.is_running() && member.tags().predate(9)) {
-            return false;
-        }
 
         // A server without the text normally has the rank `Mismatch`. If one has a better rank, the mode has already
         // begun.

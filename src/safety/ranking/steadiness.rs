@@ -38,7 +38,7 @@ impl LastFailure {
 }
 
 /// Returns a function that gives the number of each node's last failure. A running node that announces no number may
-/// have an older version, which chooses servers by name. All nodes must choose alike, so then all servers get the same
+/// have no `publish_max` in its file yet. All nodes must choose alike, so then all servers get the same
 /// number, and the name decides.
 pub fn order(instances: &[Instance]) -> impl Fn(&str) -> u32 {
     let is_agreed = instances.iter().all(|it| it.last_failure.is_some() || !it.member.is_running());

@@ -10,7 +10,7 @@ use crate::check::Strain;
 use crate::encoding::names::names;
 use crate::membership::{Member, Membership};
 use crate::safety::Reason;
-use crate::tags::{Entry, Name, Tags};
+use crate::tags::{Entry, Name};
 
 /// What a server says about one of its apps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,11 +55,8 @@ impl SelfReport {
     pub fn read(member: &Member, app: &str) -> Self {
         let tags = member.tags();
         let strain = tags.get(Name::Strain(app)).and_then(Strain::parse);
-        let finding = match tags.get(Name::Finding(app)) {
-            Some(word) => Verdict::parse(word)
-                .filter(|found| (Verdict::Recovered..=Verdict::Unreachable).contains(found)),
-            None => finding_of_old_version(strain, tags, app),
-        };
+        let finding = tags.get(Name::Finding(app)).and_then(Verdict::parse);
+        let finding = finding.filter(|found| (Verdict::Recovered..=Verdict::Unreachable).contains(found));
 
         Self {
             finding,
@@ -109,19 +106,6 @@ pub fn has_reported_missing_text(member: &Member, app: &str) -> bool {
 /// Whether a member's last tags show strain, even if it has failed since.
 pub fn has_reported_strain(member: &Member, app: &str) -> bool {
     member.tags().has(Name::Strain(app))
-}
-
-/// Case `old-tags`: version 0.5 has no `w.q.APP`, so its finding is derived from its strain and from the state of its
-/// copy of the site (`w.d.APP`).
-fn finding_of_old_version(strain: Option<Strain>, tags: Tags<'_>, app: &str) -> Option<Verdict> {
-    match (strain, tags.get(Name::Copy(app))) {
-        (Some(Strain::Flaky), _) => Some(Verdict::Flaky),
-        (Some(Strain::Kept), _) => Some(Verdict::Strained),
-        // `stands-in` is an old copy that serves because the site needs it. An old copy that is kept out of DNS (`out`)
-        // gives no finding, because nothing shows whether its checks pass.
-        (_, Some("stands-in")) => Some(Verdict::OldCopy),
-        _ => None,
-    }
 }
 
 names! {

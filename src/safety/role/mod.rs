@@ -78,9 +78,7 @@ impl Role {
     };
 
     pub fn restore(term: Option<u64>, saved: Option<SavedRole>) -> Self {
-        // Version 0.8 has saved only the term.
-        let saved = saved.unwrap_or(SavedRole { term: term.unwrap_or(0), ..SavedRole::default() });
-        Self { term, saved, ..Self::default() }
+        Self { term, saved: saved.unwrap_or_default(), ..Self::default() }
     }
 
     /// Applies the configuration and the other servers' terms, and sets `stage`.

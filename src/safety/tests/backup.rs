@@ -76,7 +76,7 @@ fn a_server_counts_once_however_many_addresses_it_has() {
 }
 
 #[test]
-fn the_name_decides_while_an_older_version_runs() {
+fn the_name_decides_while_a_server_announces_no_number() {
     for (old, expected) in [(State::Alive, 1), (State::Dead, 2)] {
         let mut instances = [alive(&[Up; 2]), vec![instance(3, old, Down)]].concat();
         instances[0].last_failure = Some(1);

@@ -243,8 +243,7 @@ fn a_server_without_the_text_ranks_between_an_impaired_one_and_one_with_errors()
         ("+up dead answers no-text", true),
         ("+maint", false),
         ("unknown", false),
-        ("down q=failing version=0.8.0", false),
-        ("down q=failing version=0.10.0", true),
+        ("down q=failing", true),
     ] {
         let need = node().rank(&format!("+down q=mismatch b=1, {other}")).need;
         assert_eq!(need.ignores_text, ignores_text, "{other}");
@@ -301,7 +300,7 @@ fn in_an_overload_one_failed_probe_removes_no_server() {
 
 #[test]
 fn the_site_is_judged_by_the_servers_that_have_visitors() {
-    assert_eq!(node().rank("+up, +up s=kept").site, SiteState::Overloaded, "version 0.5");
+    assert_eq!(node().rank("+up, +up q=strained s=kept").site, SiteState::Overloaded);
     assert_eq!(with_primary().rank("+up, up q=slow s=kept").site, SiteState::Well);
     assert_eq!(node().rank("+down, up suspect").site, SiteState::Down);
 

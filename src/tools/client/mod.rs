@@ -75,10 +75,6 @@ impl<'a> Connection<'a> {
     /// Sends the request and reads the first line, without a retry.
     fn begin_once(socket: &'a Path, request: &Request) -> Result<(Self, Reply), Failure> {
         let mut connection = Self::ask(socket, request)?;
-        // A daemon of version 0.1.0 sends its first line only after the tested handler has ended.
-        if matches!(request, Request::TestHandler { .. }) {
-            connection.set_timeout(Some(END_TIMEOUT))?;
-        }
         let reply = connection.reply()?;
         Ok((connection, reply))
     }

@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::failure::Failure;
 use crate::driver::os::exit;
 use crate::encoding::json;
+use crate::tags::is_too_old;
 
 /// One line from the daemon.
 #[derive(Debug)]
@@ -34,7 +35,18 @@ impl Reply {
         Ok(self)
     }
 
+    /// The message for the operator if this is the status of a daemon that is too old. Its fields would be misread.
+    pub fn too_old(&self) -> Option<String> {
+        let version = self.value["version"].as_str().filter(|version| is_too_old(version))?;
+        Some(format!(
+            "the running daemon has version {version}, which is too old for this command; run `picored restart`"
+        ))
+    }
+
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+        if let Some(text) = self.too_old() {
+            return Err(Failure::new(exit::REFUSED, text));
+        }
         json::read(&self.line).map_err(|error| invalid(&error.to_string()))
     }
 }

@@ -26,10 +26,7 @@ pub fn why(why: &Why, answers: &[Vec<String>], colour: bool) -> String {
 fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
     push_line(out, "");
     push_line(out, &[&*visible(&app.name), if app.not_served { " (not served here)" } else { "" }].concat());
-    // An older daemon does not judge the site.
-    if !app.site.is_empty() {
-        labelled(out, "  site", &app.site);
-    }
+    labelled(out, "  site", &app.site);
     let mut table = Table::new(&["ADDRESS", "NODE", "WANTED", "PUBLISHED", "WHY"]);
     for address in &app.addresses {
         table.row(&[&address.address, or_dash(&address.node)]);

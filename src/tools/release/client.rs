@@ -11,7 +11,6 @@ use super::caller::release_number;
 use super::turn::Lease;
 use crate::check::AppState;
 use crate::control::{Lapse, NOT_SERVED, Override, Request, Status, TurnKept, Why};
-use crate::driver::os::exit;
 use crate::safety::copies::CopyState;
 use crate::tools::client::{Failure, reply_to};
 
@@ -38,15 +37,7 @@ impl TurnClient<'_> {
     pub fn keep_turn(&self, time: Duration, lapse: Lapse, serves: bool) -> Result<Lease, Failure> {
         let request =
             Request::KeepTurn { run: self.run, app: self.app.clone(), secs: time.as_secs(), lapse, serves };
-        let kept = match reply_to(self.socket, &request) {
-            // A daemon of version 0.4 has no leases, and refuses the request. The turn then counts as held while its
-            // status lists it.
-            Err(failure) if failure.code == exit::REFUSED => {
-                TurnKept { is_held: !self.turns()?.is_empty(), needed: None }
-            }
-            reply => reply?.parse()?,
-        };
-        Ok(match kept {
+        Ok(match reply_to(self.socket, &request)?.parse()? {
             TurnKept { is_held: false, .. } => Lease::NotGranted,
             TurnKept { needed: Some(why), .. } => Lease::ServerNeeded(why),
             TurnKept { needed: None, .. } => Lease::Granted,

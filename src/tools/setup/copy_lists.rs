@@ -3,7 +3,7 @@
 //! An app's `copy` lists the folders and databases that its standbys get from its primary. Two apps *overlap* if both list
 //! the same data, such as /srv and /srv/shop. With different primaries, one app's copy would overwrite the other's writes.
 //!
-//! Files from version 0.9 may have overlaps, because that version gave every added site the same list as the first site. The
+//! Older configuration files may have overlaps, because every added site got the same list as the first site. The
 //! daemon must still start with such a file, so an overlap is only a warning. `install` and deploy refuse a file that adds one.
 
 use std::path::Path;

@@ -12,7 +12,7 @@ use crate::control::{Member, Status};
 pub use crate::driver::disk::paths::CONFIG_DEFAULT as CONFIG;
 use crate::encoding::json::{self, objects};
 use crate::membership::{State, Target};
-use crate::tags::Name;
+use crate::tags::{Name, is_too_old, too_old_text};
 use crate::tools::host::file::Files;
 
 /// The folder that contains the new program and handlers during the tests. The script `scripts/lib/deploy-here` uses
@@ -80,8 +80,7 @@ pub struct ManagedName {
     pub dns: String,
 }
 
-/// The last run of a handler for a name that leaves the file, after which nothing updates the name's records. Version
-/// 0.8 stored it in this form too.
+/// The last run of a handler for a name that leaves the file, after which nothing updates the name's records.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LastRun {
     pub name: ManagedName,
@@ -174,10 +173,14 @@ pub fn last_release(members: &[Member]) -> u64 {
     staying.filter_map(|member| member.tags.get(&Name::Release.to_string())?.parse().ok()).max().unwrap_or(0)
 }
 
-/// Whether the daemon is older than version 0.`minor`.
-pub fn predates(status: &Status, minor: u32) -> bool {
-    let own = status.version.strip_prefix("0.").and_then(|rest| rest.split('.').next()?.parse::<u32>().ok());
-    own.is_some_and(|own| own < minor)
+/// Fails if a member that has not left runs a version that is too old to work beside this one.
+pub fn refuse_old_members(members: &[Member]) -> Result<(), String> {
+    for member in members.iter().filter(|member| member.state != State::Left) {
+        if let Some(version) = member.version.as_deref().filter(|version| is_too_old(version)) {
+            return Err(too_old_text(&member.name, version));
+        }
+    }
+    Ok(())
 }
 
 /// The addresses for a message: sorted and separated by commas, or "no address".

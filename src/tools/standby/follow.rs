@@ -54,7 +54,7 @@ pub fn follow_primary(
         say(&format!("{} is the primary", site.node()));
         return Ok(Vec::new());
     }
-    let was_refused = CopyRecord::read(site).refusal.is_some();
+    let was_refused = CopyRecord::read(site).is_ok_and(|record| record.refusal.is_some());
     // The promotion is no longer asked for, so its refusal must not block a later one.
     if was_refused && !role.is_called {
         CopyRecord::update(site, |record| record.refusal = None)?;
@@ -91,7 +91,7 @@ pub fn follow_primary(
 
 fn copy(site: &StandbyApp<'_>, role: &Role, caller: CopyCaller, say: Say<'_>) -> Result<Vec<String>, String> {
     let primary = role.primary.as_deref().ok_or("no server is the primary; see `picored status`")?;
-    if must_pause(&CopyRecord::read(site), role.has_writes, caller) {
+    if must_pause(&CopyRecord::read(site)?, role.has_writes, caller) {
         return Err(format!(
             "the application here keeps writing to its database, so the copy pauses until {primary} takes writes again"
         ));
@@ -143,8 +143,8 @@ mod tests {
     #[test]
     fn a_standby_that_keeps_writing_pauses_only_while_the_primary_has_nothing_new() {
         let pauses = |dump_count, primary_has_writes, caller| {
-            let mut record = CopyRecord::default();
-            record.service = Some(Service { save: None, dump_count });
+            let record =
+                CopyRecord { service: Some(Service { save: None, dump_count }), ..CopyRecord::default() };
             must_pause(&record, primary_has_writes, caller)
         };
         assert!(pauses(20, false, CopyCaller::Daemon));

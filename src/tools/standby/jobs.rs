@@ -6,7 +6,7 @@ use super::site::StandbyApp;
 /// On a promoted primary: starts the jobs that the former primary ran. It is repeated, because a database server that restarts
 /// may not run its scheduler.
 pub fn start(site: &StandbyApp<'_>) -> Result<(), String> {
-    let record = CopyRecord::read(site);
+    let record = CopyRecord::read(site)?;
     for (entry, data) in site.parts() {
         if let Some(has_scheduler) = record.parts.get(entry).and_then(|loaded| loaded.applied.scheduler) {
             site.database(data)?.start_jobs(has_scheduler)?;

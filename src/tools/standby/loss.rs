@@ -5,6 +5,7 @@
 //! files or rows, and the *births*. Those are values, such as times of creation, of the oldest tables or files. If none of the
 //! noted births is left, the entry was created anew. If over half of its rows or files are gone too, it is *lost*.
 
+use core::convert::identity;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 
@@ -18,10 +19,11 @@ use super::site::StandbyApp;
 use super::state::{self, DataState};
 use crate::config::data::Data;
 use crate::control::copy::CopyStep;
-use crate::encoding::json;
+use crate::encoding::versioned;
 
 /// The file in the app's folder that stores [`Served`].
 const FILE: &str = "served.json";
+const FORMAT: u64 = 2;
 
 /// The data that this server had at the last copy that it gave.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
@@ -41,8 +43,8 @@ struct ServedEntry {
 }
 
 impl Served {
-    pub fn read(site: &StandbyApp<'_>) -> Self {
-        json::read(&fs::read(site.folder().join(FILE)).unwrap_or_default()).unwrap_or_default()
+    pub fn read(site: &StandbyApp<'_>) -> Result<Self, String> {
+        disk::read_stored(&site.folder().join(FILE), FORMAT, identity)
     }
 
     /// Removes the file. A former primary does so once all of its data is a copy of the new primary's.
@@ -65,7 +67,7 @@ pub fn note(site: &StandbyApp<'_>, version: DataVersion, states: &[DataState]) -
         .map_err(disk::error(&lock_path))?;
     flock(&lock, FlockOperation::LockExclusive).map_err(|errno| disk::error(&lock_path)(errno.into()))?;
 
-    let mut served = Served::read(site);
+    let mut served = Served::read(site)?;
     if served.term != version.term {
         served = Served { term: version.term, ..Served::default() };
     }
@@ -77,7 +79,7 @@ pub fn note(site: &StandbyApp<'_>, version: DataVersion, states: &[DataState]) -
             .parts
             .insert(entry.into(), ServedEntry { births: state.births.clone(), item_count: state.item_count });
     }
-    disk::replace(&site.folder().join(FILE), &json::text(&served))
+    disk::replace(&site.folder().join(FILE), &versioned::text(&served, FORMAT))
 }
 
 /// Records the data of a server that has just been promoted. It may give no copy for a long time, and a loss must be
@@ -107,7 +109,7 @@ pub fn inspect(site: &StandbyApp<'_>) -> Result<(), String> {
 /// Whether all databases were created anew, and have less than half of their rows. A site without a database is judged
 /// by its folders. `term` is this server's current term.
 pub fn is_lost(site: &StandbyApp<'_>, term: u64) -> Result<bool, String> {
-    let served = Served::read(site);
+    let served = Served::read(site)?;
     // Notes from another term say nothing about the data of this one.
     if served.term != term {
         return Ok(false);

@@ -21,19 +21,17 @@ use super::disk;
 use super::site::StandbyApp;
 use super::state::{self, Volume};
 use super::writers::{self, HeldFile};
-use crate::encoding::json;
+use crate::encoding::versioned;
+use crate::migrations;
 use crate::text::alike;
+
+const FILE: &str = "record.json";
+const FORMAT: u64 = 2;
 
 /// The content of `record.json`: what this standby has copied of one app.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CopyRecord {
-    /// The stored format 1 has the source's term only here, and not for each entry.
-    #[serde(skip_serializing)]
-    term: u64,
-    /// The same for the source's boot ID.
-    #[serde(skip_serializing)]
-    boot: String,
     /// What this server has of each entry of `copy`, by the entry's text.
     pub parts: BTreeMap<String, Loaded>,
     /// Why the last promotion was refused. Each attempt stops the site's writes for a while. So while this is set and the
@@ -79,7 +77,7 @@ pub struct Loaded {
     pub held_files: Vec<HeldFile>,
     /// The digest of a folder here, after the copy.
     pub own_digest: String,
-    /// The volumes of a folder here, after the copy. `None` in a record of version 0.9.
+    /// The volumes of a folder here, after the copy. `None` in a record of format 1.
     pub own_volumes: Option<Vec<Volume>>,
     /// The volumes of a folder on the source. `None` unless the source has reported them.
     pub volumes: Option<Vec<Volume>>,
@@ -144,12 +142,12 @@ impl Loaded {
         !self.digest.is_empty()
     }
 
-    /// Opens the last dump in this folder. Returns `None` if picored 0.9 has made the last copy. That version does not
-    /// update a dump's index, so one that a newer version has left in the folder is out of date.
+    /// Opens the last dump in this folder. Returns `None` if the last copy was stored in format 1. That has no index, so
+    /// one that lies in the folder is out of date.
     pub fn last_dump(&self, folder: &Path) -> Option<Dump> {
-        // A finished load of some rows always leaves notes in `applied`, unless version 0.9 has made it.
-        let is_from_0_9 = self.is_finished() && self.applied == Applied::default() && self.item_count > 0;
-        Dump::open(folder).ok().filter(|_| !is_from_0_9)
+        // A finished load of some rows always leaves notes in `applied`, except in format 1.
+        let is_of_format1 = self.is_finished() && self.applied == Applied::default() && self.item_count > 0;
+        Dump::open(folder).ok().filter(|_| !is_of_format1)
     }
 
     /// Whether the data that the last copy has left here was replaced by other data. `own_births` are the births of the
@@ -160,25 +158,14 @@ impl Loaded {
 }
 
 impl CopyRecord {
-    /// Reads the app's record. A missing or damaged one counts as empty, so the next copy saves all that it replaces.
-    pub fn read(site: &StandbyApp<'_>) -> Self {
-        let text = fs::read(site.folder().join("record.json")).unwrap_or_default();
-        Self::parse(&text)
-    }
-
-    fn parse(text: &[u8]) -> Self {
-        let mut record: Self = json::read(text).unwrap_or_default();
-        // An entry without a term was written by version 0.9.
-        for loaded in record.parts.values_mut().filter(|loaded| loaded.term == 0) {
-            loaded.term = record.term;
-            loaded.boot.clone_from(&record.boot);
-        }
-        Self { term: 0, boot: String::new(), ..record }
+    /// Reads the app's record. Without one, the next copy saves all that it replaces.
+    pub fn read(site: &StandbyApp<'_>) -> Result<Self, String> {
+        disk::read_stored(&site.folder().join(FILE), FORMAT, migrations::standby_record)
     }
 
     /// Reads the record, and writes it with a change.
     pub fn update(site: &StandbyApp<'_>, change: impl FnOnce(&mut Self)) -> Result<(), String> {
-        let mut record = Self::read(site);
+        let mut record = Self::read(site)?;
         change(&mut record);
         record.write(site)
     }
@@ -198,10 +185,10 @@ impl CopyRecord {
 
     /// Writes the record, unless the file already has the same.
     pub fn write(&self, site: &StandbyApp<'_>) -> Result<(), String> {
-        if *self == Self::read(site) {
+        if *self == Self::read(site)? {
             return Ok(());
         }
-        disk::replace(&site.folder().join("record.json"), &json::text(self))
+        disk::replace(&site.folder().join(FILE), &versioned::text(self, FORMAT))
     }
 
     /// What this server had copied last, for a former primary that asks after this server's promotion.
@@ -232,19 +219,5 @@ fn lock_with(site: &StandbyApp<'_>, operation: FlockOperation) -> Result<Option<
         Ok(()) => Ok(Some(file)),
         Err(Errno::WOULDBLOCK) => Ok(None),
         Err(errno) => Err(disk::error(&folder)(errno.into())),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_record_of_version_0_9_is_read() {
-        let record = CopyRecord::parse(
-            br#"{"term":2,"boot":"b","saving":null,"parts":{"/srv":{"digest":"d","own_digest":"o","weight":7,"at":1}}}"#,
-        );
-        let Loaded { digest, own_digest, item_count, term, boot, .. } = &record.parts["/srv"];
-        assert_eq!((&**digest, &**own_digest, *item_count, *term, &**boot), ("d", "o", 7, 2, "b"));
     }
 }

@@ -13,7 +13,6 @@ use crate::control::children::upkeep::AddressQuestion;
 use crate::driver::blocking;
 use crate::driver::disk::files::{self, look_up_host};
 use crate::driver::os::clock;
-use crate::encoding::json;
 use crate::safety::changing_address::{AddressMemory, SelfTest};
 use crate::tools::host::file::{Access, Replacement};
 
@@ -27,7 +26,7 @@ pub fn run(path: &Path, question: AddressQuestion) -> Result<Option<IpAddr>, Str
         files::load(path).map_err(|error| format!("cannot follow the address: {}", error.text("")))?;
     let Some(host) = config.host.as_deref() else { return Ok(None) };
 
-    let stored = AddressMemory::read(&config.state, host);
+    let stored = AddressMemory::read(&config.state, host).map_err(|why| set_aside(&config, &why))?;
     let mut memory = AddressMemory::at(host, question.current, stored.as_ref());
     let now = clock::unix_now().as_secs();
 
@@ -37,6 +36,19 @@ pub fn run(path: &Path, question: AddressQuestion) -> Result<Option<IpAddr>, Str
         store(&config, &memory)?;
     }
     result
+}
+
+/// Keeps an unreadable file under another name, so that the next look-up can go on. Returns the message about it.
+fn set_aside(config: &Config, why: &str) -> String {
+    let path = AddressMemory::path(&config.state);
+    let kept = path.with_added_extension("damaged");
+    let outcome = match fs::rename(&path, &kept) {
+        Ok(()) => {
+            format!("It is kept as {}, and the server's former addresses are forgotten", kept.display())
+        }
+        Err(error) => format!("Move it away; picored cannot: {}", files::reason(&error)),
+    };
+    format!("cannot read {}: {why}. {outcome}", path.display())
 }
 
 /// Tests `addr` at the endpoint at which the other servers would verify this one.
@@ -73,7 +85,7 @@ fn proof_of_identity(request: Target) -> Target {
 /// Writes the file. If the disk is full, the file is deleted instead, so that the next start asks DNS.
 fn store(config: &Config, memory: &AddressMemory) -> Result<(), String> {
     let path = AddressMemory::path(&config.state);
-    let Err(error) = Replacement::of(&path, Access::Private).write(json::text(memory).as_bytes()) else {
+    let Err(error) = Replacement::of(&path, Access::Private).write(memory.text().as_bytes()) else {
         return Ok(());
     };
     let _ = fs::remove_file(&path);

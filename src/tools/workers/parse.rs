@@ -7,11 +7,11 @@ use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
 use std::path::Path;
 
-use crate::agent::state::Saved;
 use crate::driver::children::{CONFIG, STATE};
 use crate::driver::disk::files;
 use crate::driver::os::exit;
 use crate::encoding::packed;
+use crate::migrations;
 
 /// Parses the configuration or the state file, as the first argument says, and prints the packed result. After a
 /// failure it prints nothing, and the daemon runs the parser itself.
@@ -42,5 +42,5 @@ fn state(length: &OsStr) -> Option<Vec<u8>> {
         return None;
     }
 
-    Some(packed::write(&Saved::parse(&text)))
+    Some(packed::write(&migrations::state(&text)))
 }

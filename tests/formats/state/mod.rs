@@ -10,12 +10,12 @@
 
 use std::time::Duration;
 
-use picored::agent::state::Saved;
 use picored::agent::{Action, Agent};
 use picored::check::attempt::{Exit, Outcome, Target};
 use picored::config::Config;
 use picored::delivery::Run;
 use picored::encoding::packed;
+use picored::migrations;
 use picored::rng::Seed;
 use picored::time::Instant;
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ const DATE: Duration = Duration::from_secs(1_798_192_066);
 #[test]
 fn a_child_can_hand_each_file_to_the_daemon() {
     for text in [IDLE, IDLE2, RUNNING] {
-        assert!(packed::reads_back(&Saved::parse(text).unwrap()));
+        assert!(packed::reads_back(&migrations::state(text).unwrap()));
     }
 }
 
@@ -181,7 +181,7 @@ impl Node {
         config["safety"] = json!({ "quorum": "off" });
         let config = Config::parse(&config.to_string(), "n1", Ok(()), &mut |_| unreachable!()).unwrap();
         let (seed, now) = (Seed { rng: 1, nonce: [0; 12] }, Instant::BOOT);
-        let agent = Agent::with_state(config.agent, seed, now, DATE, Some(Saved::parse(state).unwrap()));
+        let agent = Agent::with_state(config.agent, seed, now, DATE, Some(migrations::state(state).unwrap()));
         let mut node = Self { agent, now, written: String::new(), runs: Vec::new(), reply: String::new() };
         node.drain();
         node

@@ -8,7 +8,7 @@ use picored::history::row::{DAY, HOUR, Row};
 use picored::history::span::{Authority, Observation, Span, State};
 use serde_json::json;
 
-use super::site::{ASSETS, PAGE_OF_0_4, SOURCE, Site, make_page_folder};
+use super::site::{ASSETS, SOURCE, Site, make_page_folder};
 use crate::support::Folder;
 
 /// 2028-02-29 00:00:00 UTC.
@@ -155,7 +155,6 @@ fn add_site(history: &mut History, app: &str, last: [Observation; 3]) {
 #[test]
 fn each_state_of_a_site_has_its_headline_its_cell_and_one_line() {
     let folder = page_folder();
-    folder.write("picored/old.html", PAGE_OF_0_4);
     let Some(mut site) = Site::start_with_policy(&folder, "") else { return };
     site.set_clock(i64::from(NOW + 300));
 
@@ -193,10 +192,6 @@ fn each_state_of_a_site_has_its_headline_its_cell_and_one_line() {
         "overloaded|flaky|flaky|up|up|up",
         "the site with a fault is first"
     );
-
-    site.browser.open(&format!("http://admin:secret@{}/picored/old.html", site.addr));
-    assert_eq!(site.browser.text("#banner h2"), "Visitors are affected");
-    assert_eq!(site.browser.each(".site i", "it.className"), json!(["up", "up", "outage"]));
 }
 
 #[test]

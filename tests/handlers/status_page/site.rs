@@ -16,7 +16,6 @@ pub const SOON: Duration = Duration::from_secs(40);
 pub const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/etc/status/write-status");
 pub const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/etc/status");
 pub const ASSETS: [&str; 3] = ["picored.js", "picored.css", "picored.svg"];
-pub const PAGE_OF_0_4: &str = include_str!("page-of-0.4.html");
 const POLICY: &str = r#"add_header Content-Security-Policy "default-src 'self'" always;"#;
 const TYPES: &str = "types { text/html html; text/css css; text/javascript js; image/svg+xml svg; }";
 const MANUAL: &str = include_str!("../../../etc/docs/status-page.md");

@@ -1,4 +1,4 @@
-//! The histories of versions 0.2 and 0.3 open whole, and the page of version 0.4 is upgraded.
+//! The histories of versions 0.2 and 0.3 open whole, and an upgrade keeps the operator's page.
 //!
 //! The script of commit e3c170b wrote `one-day.json` beside three real daemons. That of a82651d wrote
 //! `ninety-days.json` from made-up replies, because real ones would take 40 days.
@@ -13,7 +13,7 @@ use picored::history::span::State;
 use serde_json::{Value, json};
 
 use super::past::{NOW, page_folder, show};
-use super::site::{Cluster, PAGE_OF_0_4, SCRIPT, SOON, Site};
+use super::site::{Cluster, SCRIPT, SOON, Site};
 use crate::support::{Folder, Shell, executable, shells, text, wait_for};
 
 const ONE_DAY: &str = include_str!("one-day.json");
@@ -114,10 +114,10 @@ fn the_old_cron_line_hands_its_history_to_all_servers_and_keeps_the_old_files() 
 }
 
 #[test]
-fn a_copy_of_the_page_is_replaced_unless_the_operator_has_edited_it() {
+fn the_script_is_replaced_and_the_operators_page_stays() {
     let mut cluster = Cluster::start(1);
     let current = include_str!("../../../etc/status/index.html");
-    let [edited_old, edited_new] = [PAGE_OF_0_4, current].map(|page| page.replace(">Uptime<", ">Our shop<"));
+    let edited = current.replace(">Uptime<", ">Our shop<");
     let [index, script] = ["picored/index.html", "picored/picored.js"];
     fs::remove_file(cluster.folder.file(index)).expect("own link");
 
@@ -128,19 +128,16 @@ fn a_copy_of_the_page_is_replaced_unless_the_operator_has_edited_it() {
     let has_current_script =
         |folder: &Folder| folder.read(script) == include_str!("../../../etc/status/picored.js");
 
-    let pages = [(PAGE_OF_0_4, current), (&edited_old, &edited_old), (&edited_new, &edited_new)];
-    for (before, after) in pages {
-        install(&cluster.folder, before);
-        cluster.write_status();
-        assert!(has_current_script(&cluster.folder));
-        assert_eq!(cluster.folder.read(index), after);
-    }
+    install(&cluster.folder, &edited);
+    cluster.write_status();
+    assert!(has_current_script(&cluster.folder));
+    assert_eq!(cluster.folder.read(index), edited);
 
     fs::remove_file(cluster.status_path()).expect("own file");
     cluster.set_page(&[]);
     assert!(cluster.nodes[0].run(&["stop"]).status.success());
     // A power cut can leave an empty file.
-    for (before, after) in [pages[0], pages[1], ("", current)] {
+    for (before, after) in [(&*edited, &*edited), ("", current)] {
         install(&cluster.folder, before);
         cluster.nodes[0].start();
         wait_for("the current script", SOON, || has_current_script(&cluster.folder));

@@ -210,20 +210,12 @@ class Stories(unittest.TestCase):
         self.assertEqual([current(self.root), (self.root / "loaded").read_text()], ["0", "0"])
         self.assertEqual(len(os.listdir(self.root / "releases")), 1)
 
-    def test_a_release_of_version_0_6_is_pruned_only_if_its_id_proves_its_files(self):
-        # Version 0.6 gave the first ID to this content.
-        for name in "2291e1f5ba8f", "0123456789ab":
-            folder = self.root / "releases" / name
-            put(folder / "a/b", "file")
-            put(folder / "a.sh", "program", 0o755)
-            (folder / "link").symlink_to("a/b")
-            put(folder / ".version", f"{name}\n")
-            subprocess.run(["find", folder, "-exec", "touch", "-hd", "yesterday", "{}", "+"], check=True)
-            put(folder / "a/upload", "upload")
-
-        self.assertIn("0123456789ab", self.release(*range(5)))
-        self.assertEqual(files_in(self.root / "kept"), {"2291e1f5ba8f/a/upload": "upload"})
-        self.assertEqual(len(files_in(self.root / "releases/0123456789ab")), 4)
+    def test_a_folder_without_a_record_is_never_pruned(self):
+        folder = self.root / "releases/0123456789ab"
+        put(folder / "a/b", "file")
+        put(folder / ".version", "0123456789ab\n")
+        self.release(*range(5))
+        self.assertEqual(len(files_in(folder)), 2)
 
     def test_own_secrets_and_excluded_files_stay_at_home(self):
         self.site.config = self.site.source / "ops/cluster.json"

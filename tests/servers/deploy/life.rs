@@ -8,7 +8,6 @@ use crate::machines::{Machine, Net, wait_for, wait_up_to};
 use crate::site::{ADDRESSES, DEPLOY, NODES, THREE, deploy, dns, edit, init, new_dns_key, with_bind};
 use crate::support;
 
-/// The released version is built without picored-https.
 const SITE: &str = "http://www.example.com:8080/";
 const NYC1: &str = ADDRESSES[0];
 const PAR1: &str = ADDRESSES[1];
@@ -21,7 +20,7 @@ fn dns_is_right_after_each_step() {
     let Some(net) = with_bind(&format!("{THREE}\n{OSA1} osa1"), "") else { return };
     let desk = net.at("desk");
     init(desk, SITE, NODES);
-    // As version 0.3 wrote it.
+    // As in an old file.
     desk.run("sed -i 's|http://{addr}|http://127.0.0.1|' ~/picored.json");
     edit(desk, |file| drop(file["apps"]["web"].as_object_mut().expect("an app").remove("outside")));
     deploy(desk, released(desk));
@@ -66,9 +65,9 @@ fn retiring_a_dead_majority_gives_the_last_server_its_quorum_back() {
     assert_eq!(dns(desk), [FRA1]);
 }
 
-/// Returns the option that installs version 0.3. A shallow clone does not have that, and begins with this version.
+/// Returns the option that installs the last release. A shallow clone does not have that, and begins with this version.
 fn released(desk: &Machine) -> &'static str {
-    let Some(program) = support::released("0.3") else { return "" };
+    let Some(program) = support::released() else { return "" };
     desk.show(&program, "/srv/released");
     "--program /srv/released"
 }

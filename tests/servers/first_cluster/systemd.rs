@@ -48,7 +48,7 @@ fn nginx_and_php_with_cron() {
     super::init(desk, &page, "--mail root");
     super::move_to_three_servers(net, &page);
     super::release_and_roll_back(net, &page);
-    walk.go_on("0.10");
+    walk.go_on();
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn caddy_and_python_with_the_unit_and_a_user() {
     assert!(!succeeds(desk, page.release).contains("WARNING"));
     assert_eq!(pages(desk, "www"), ["second OK"; 3]);
 
-    walk.go_on("0.10");
+    walk.go_on();
 }
 
 fn start_python_site(walk: &Walk) {
@@ -167,11 +167,11 @@ impl Walk {
         }
     }
 
-    fn go_on(&self, old_version: &str) {
+    fn go_on(&self) {
         self.judge_visits(&[]);
         self.drill();
         self.reboot();
-        self.upgrade(old_version);
+        self.upgrade();
         for server in self.servers() {
             assert_eq!(server.code("cat /var/mail/cron 2>/dev/null").1, "", "cron has sent mail");
         }
@@ -240,13 +240,12 @@ impl Walk {
         self.judge_visits(&ADDRESSES);
     }
 
-    fn upgrade(&self, old_version: &str) {
+    fn upgrade(&self) {
         let [desk, par1] = ["desk", "par1"].map(|name| self.net.at(name));
-        let Some((_sources, old_deploy)) = show_released_deploy(desk, old_version) else { return };
+        let Some((_sources, old_deploy)) = show_released_deploy(desk) else { return };
         let is_new = |server: &Machine| server.run("picored --version").contains(env!("CARGO_PKG_VERSION"));
 
         succeeds(desk, "scripts/deploy --uninstall --purge ~/picored.json");
-        // The deploy of 0.6 makes the folder for the marks too late for that recipe.
         par1.run("rm -rf /etc/systemd/system/picored.service.d; systemctl daemon-reload");
         succeeds(desk, &format!("{old_deploy} {} ~/picored.json", self.options));
         assert_eq!(self.servers().map(is_new), [false; 3]);

@@ -6,7 +6,6 @@ mod costs;
 mod current_folder;
 mod lacks;
 mod moving;
-mod pasted;
 mod promotions;
 mod proofs;
 mod random;

@@ -126,7 +126,7 @@ fn the_store_has_each_replaced_file_and_a_dump_of_each_day_until_they_expire() {
 fn the_store_gives_way_and_a_copy_never_fills_a_disk() {
     let Some(stage) = Stage::pair(App::Sqlite) else { return };
     let [fra1, par1] = ["fra1", "par1"].map(|name| stage.at(name));
-    par1.run(&format!("mkdir -p {SAVES}/2020-01-01T00-00-00; echo old >{SAVES}/2020-01-01T00-00-00/of-0.9; mount -o remount,size=200m /var/lib"));
+    par1.run(&format!("mkdir -p {SAVES}/2020-01-01T00-00-00; echo old >{SAVES}/2020-01-01T00-00-00/of-format-1; mount -o remount,size=200m /var/lib"));
 
     for version in 1..=8 {
         fra1.run(&format!("(echo {version}; head -c 30000000 /dev/zero) >/srv/data/new; mv /srv/data/new /srv/data/uploads/film"));

@@ -20,7 +20,7 @@ fn postgresql_is_copied_again_after_an_upgrade_from_0_10() {
 }
 
 fn upgrade(app: App, order: [&str; 2]) {
-    let Some((old, new)) = support::released("0.10").zip(bare::program()) else { return };
+    let Some((old, new)) = support::released().zip(bare::program()) else { return };
     let Some(stage) = Stage::with_program(app, &format!("{FRA1} fra1\n{PAR1} par1"), &old) else { return };
     let [fra1, par1] = ["fra1", "par1"].map(|name| stage.at(name));
     app.sql(fra1, "CREATE VIEW texts AS SELECT text FROM entries;");

@@ -344,7 +344,7 @@ impl World {
             overheard.push((from, to, bytes.to_vec()));
         }
         for at in self.net.datagram(self.now, index, target, bytes.len()).into_iter().flatten() {
-            self.push(at, What::Packet { from, to, bytes: self.translate_packet(index, target, bytes) });
+            self.push(at, What::Packet { from, to, bytes: bytes.to_vec() });
         }
     }
 

@@ -16,5 +16,4 @@ pub mod settings;
 pub mod streams;
 pub mod told;
 pub mod trace;
-pub mod versions;
 pub mod world;

@@ -66,14 +66,12 @@ pub struct Settings {
     pub has_one_port: bool,
     pub spacing: Duration,
     pub parallel: u8,
-    /// The first nodes play version 0.3 (`versions.rs`).
-    pub old_nodes: usize,
+    /// The nodes from this index on have further apps, which need long tags. No handler publishes those.
+    pub long_tags_from: usize,
     /// The web servers have picored's line.
     pub hands_over: bool,
     /// How long the test of the hand-over takes.
     pub hand_over_test: Duration,
-    /// The others have further apps, which need long tags. Those are always up, and no handler publishes them.
-    pub new_nodes_have_more: bool,
     /// Other handlers, besides `dns`.
     pub handlers: Vec<delivery::Config>,
     /// Apps are checked by a program instead of a request.
@@ -82,7 +80,7 @@ pub struct Settings {
     /// For `dns`.
     pub retest: Option<Duration>,
     pub check_interval: Duration,
-    /// The timing of version 0.1: no `fastinter`, no `deadtime`, and a `debounce` for every change.
+    /// A slower timing: no `fastinter`, no `deadtime`, and a `debounce` for every change.
     pub patient: bool,
     /// `flaky` and `overload` are on.
     pub judges_site: bool,
@@ -146,10 +144,9 @@ impl Default for Settings {
             has_one_port: false,
             spacing: Duration::from_millis(100),
             parallel: 4,
-            old_nodes: 0,
+            long_tags_from: usize::MAX,
             hands_over: false,
             hand_over_test: millis(30),
-            new_nodes_have_more: false,
             handlers: Vec::new(),
             exec: false,
             resync: mins(10),
@@ -239,7 +236,7 @@ impl Settings {
     }
 
     fn further_apps(&self, node: usize) -> impl Iterator<Item = AppConfig> {
-        let count = if self.new_nodes_have_more && node >= self.old_nodes { 13 } else { 0 };
+        let count = if node >= self.long_tags_from { 13 } else { 0 };
         (0..count).map(|number| {
             let mut app = self.app(0);
             let name = format!("an-app-of-the-new-nodes-only-{number:03}").into();

@@ -35,7 +35,6 @@ impl World {
         let Some((stream, end)) = self.net.find(index, self.nodes[index].life, id) else { return };
         self.net.stream_bytes += bytes.len() as u64;
         let peer = self.net.streams[&stream].ends[1 - end].node;
-        let bytes = self.translate_stream(index, peer, end == 0, bytes);
         for chunk in self.net.chunks(bytes) {
             self.send_segment(stream, 1 - end, Segment::Data(chunk));
         }

@@ -224,7 +224,6 @@ fn quality(world: &World, node: &Node) -> Quality {
     match node.health[0] {
         _ if !node.powered || world.visitors.cut_off.contains(&node.index) => Quality::Nothing,
         Health::Down | Health::Hang => Quality::Nothing,
-        Health::Wrong if world.settings.old_nodes > 0 => Quality::Nothing,
         Health::Wrong => Quality::Errors,
         Health::Up if node.is_impaired() => Quality::Impaired,
         Health::Up => Quality::Well,
@@ -357,9 +356,6 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
     let in_dns = world.records("web");
     let members = world.nodes.iter().filter(|node| has_joined(plot, node)).count();
     let is_short = in_dns.len() < places(world).min(members);
-    // An old runner lacks the last step of the ranking, and `why` says that it is not applied.
-    let may_differ = world.settings.old_nodes > 0
-        && world.nodes.iter().all(|node| quality(world, node) == Quality::Nothing);
     // A former address stays while no server can replace it, but is never written again.
     let has_former_address = in_dns.iter().any(|name| name.parse::<IpAddr>().is_ok())
         && world.nodes.iter().all(|node| quality(world, node) >= Quality::Errors);
@@ -389,7 +385,7 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
             }
             let is_in = in_dns.iter().any(|name| row["node"] == **name || row["address"] == **name);
             let is_undecided = has_former_address && row["publish"].is_null();
-            if row["shown"] != is_in || (row["publish"] != is_in && !may_differ && !is_undecided) {
+            if row["shown"] != is_in || (row["publish"] != is_in && !is_undecided) {
                 return Some(format!("DNS has {in_dns:?}, but why on server {index} says {row}"));
             }
         }
@@ -428,7 +424,6 @@ fn possible_verdicts(world: &World, plot: &Plot, node: &Node) -> &'static [&'sta
         _ if !is_heard(plot, node) && node.powered => &["unchecked", "dead"],
         _ if !is_heard(plot, node) => &["dead"],
         Quality::Well if node.was_impaired() => &IMPAIRED,
-        // The tags of an old node have no room for the reason.
         Quality::Well if is_old => &["well", "old-copy", "down"],
         Quality::Well => &["well"],
         Quality::Impaired => &IMPAIRED,

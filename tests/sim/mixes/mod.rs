@@ -1,5 +1,5 @@
-//! The search in which features meet: load, partial failures, versions, turns and backups, with crashes, splits and old
-//! nodes. Each seed has one pair of them, and a third by chance.
+//! The search in which features meet: load, partial failures, versions, turns and backups, with crashes and splits.
+//! Each seed has one pair of them, and a third by chance.
 //!
 //! The faults begin, stay as they are for over half an hour, and end. `judge.rs` goes by what the world knows.
 
@@ -382,18 +382,14 @@ fn draw(seed: u64) -> (World, Vec<Feature>) {
     (world, features)
 }
 
-/// Older versions do not know the setting.
 fn play_with_standbys(seed: u64) {
     let (world, mut features) = draw(seed);
-    features.retain(|feature| *feature != Feature::OldNode);
     features.push(Feature::Standby);
     play(world, &features);
 }
 
-/// The checks go by the status only once no old node runs.
 fn play_with_a_wrong_check(seed: u64) {
     let (mut world, mut features) = draw(seed);
-    features.retain(|feature| *feature != Feature::OldNode);
     features.push(Feature::WrongCheck);
     features.extend(world.rng.chance(0.25).then_some(Feature::Standby));
     play(world, &features);
@@ -407,19 +403,16 @@ fn play_with_a_lost_address(seed: u64) {
     play(world, &features);
 }
 
-/// Older versions know no host name in `publish`.
 fn play_with_a_changing_address(seed: u64) {
     let (mut world, mut features) = draw(seed);
-    features.retain(|feature| *feature != Feature::OldNode);
     features.push(Feature::ChangingAddress);
     features.extend(world.rng.chance(0.25).then_some(Feature::Standby));
     play(world, &features);
 }
 
-/// Older versions know no pool, and its unlisted members cannot be standbys.
+/// A pool's unlisted members cannot be standbys.
 fn play_with_a_pool(seed: u64) {
     let (mut world, mut features) = draw(seed);
-    features.retain(|feature| *feature != Feature::OldNode);
     features.push(Feature::Pool);
     features.extend(world.rng.chance(0.25).then_some(Feature::ChangingAddress));
     play(world, &features);
@@ -485,7 +478,6 @@ fn start(mut world: World, features: &[Feature]) -> World {
         settings.listed = is_pool.then_some(LISTED);
         settings.hands_over = !refuses;
         settings.reads_version = features.contains(&Feature::Version);
-        settings.old_nodes = usize::from(features.contains(&Feature::OldNode));
         if features.contains(&Feature::Prefer) {
             let prefer = (1..=servers).map(|number| format!("n{number}").into()).collect();
             settings.backup = Some(Backup::new(servers - 1, prefer));

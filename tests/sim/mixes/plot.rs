@@ -24,7 +24,8 @@ pub enum Feature {
     Prefer,
     Crash,
     Split,
-    OldNode,
+    /// No fault, so that each of the others is also played alone.
+    Calm,
     /// All servers fail within seconds, and are well again at the same moment.
     Database,
     /// A primary with read-only standbys. It is not in [`FEATURES`], because it meets each pair of those.
@@ -41,7 +42,7 @@ pub enum Feature {
 
 pub const FEATURES: [Feature; 11] = {
     use Feature::*;
-    [Load, Flaky, Slow, Outage, Version, Turn, Prefer, Crash, Split, OldNode, Database]
+    [Load, Flaky, Slow, Outage, Version, Turn, Prefer, Crash, Split, Calm, Database]
 };
 
 /// How many servers the file of a pool lists.
@@ -398,7 +399,7 @@ fn fault_of(world: &mut World, feature: Feature) -> Option<(Change, Option<Chang
         Feature::Split => ([Change::Cut, Change::Cut, Change::BlockGossip][choice], Change::Heal),
         Feature::Version => return Some((Change::Release, None)),
         Feature::Prefer
-        | Feature::OldNode
+        | Feature::Calm
         | Feature::Database
         | Feature::Standby
         | Feature::WrongCheck

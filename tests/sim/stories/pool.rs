@@ -15,10 +15,10 @@ const OUTAGE_MEAN: Duration = hours(2);
 /// After this long without a failure or a return, the simulation skips to the next one.
 const QUIET_MAX: Duration = mins(3);
 
-fn pool(nodes: usize, joins: Joins, old_nodes: usize) -> World {
+fn pool(nodes: usize, joins: Joins) -> World {
     let mut world = World::new(first_seed()).nodes(nodes).app("web").with(|settings| {
         settings.backup = Some(Backup::new(3, Vec::new()));
-        (settings.joins, settings.members, settings.old_nodes) = (joins, true, old_nodes);
+        (settings.joins, settings.members) = (joins, true);
     });
     world.inspect_every = hours(1);
     world.start_all_within(millis(20) * nodes as u32);
@@ -30,7 +30,7 @@ fn pool(nodes: usize, joins: Joins, old_nodes: usize) -> World {
 #[test]
 fn a_dead_server_leaves_a_large_pool_within_20_s() {
     let nodes = number_from_environment("NODES").unwrap_or(48);
-    let mut world = pool(nodes as usize, Joins::All, 0);
+    let mut world = pool(nodes as usize, Joins::All);
     let sent = |world: &World| world.net.bytes + world.net.stream_bytes;
     let before = sent(&world);
     world.run_for(mins(5));
@@ -97,14 +97,10 @@ fn play(mut world: World, time: Duration) -> (f64, usize) {
     (lost / time.as_secs_f64(), count)
 }
 
-/// Beside nodes of version 0.3, all choose by name.
 #[test]
 #[ignore = "make test-long"]
-fn a_month_by_name_and_by_steadiness() {
-    let [by_name, by_steadiness] = [("name", 4), ("steadiness", 0)].map(|(order, old_nodes)| {
-        let (failed, changes) = play(pool(30, Joins::All, old_nodes), hours(30 * 24));
-        say(&format!("by {order}: {:.4} % of the requests failed, {changes} changes of DNS", 100.0 * failed));
-        changes
-    });
-    assert!(by_steadiness < by_name);
+fn a_month_costs_less_than_the_best_server_loses() {
+    let (failed, changes) = play(pool(30, Joins::All), hours(30 * 24));
+    say(&format!("{:.4} % of the requests failed, {changes} changes of DNS", 100.0 * failed));
+    assert!(failed < 0.001);
 }

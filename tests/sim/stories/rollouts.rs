@@ -89,7 +89,7 @@ fn a_site_that_leaves_keeps_its_servers_in_any_order_and_after_any_pause() {
 #[test]
 fn it_keeps_them_with_long_tags_and_without_verify() {
     let changes: [fn(&mut Settings); 2] =
-        [|settings| settings.new_nodes_have_more = true, |settings| settings.verify = false];
+        [|settings| settings.long_tags_from = 0, |settings| settings.verify = false];
     for change in changes {
         let mut world = cluster(first_seed(), change);
         world.always("the blog keeps all servers", |world| world.records("blog") == ALL);

@@ -145,37 +145,6 @@ fn a_server_whose_long_tags_do_not_arrive_is_unknown_and_stays() {
     });
 }
 
-#[test]
-fn status_names_an_old_version_beside_long_tags() {
-    let mut world =
-        World::new(first_seed()).nodes(3).app("web").with(|settings| settings.old_nodes = 1).settled();
-    world.run_for(mins(1));
-    assert!(!world.ask(1, r#"{"cmd":"status"}"#).to_string().contains("old version"));
-    world.always("no address leaves", |world| world.records("web").len() == 3);
-    world.settings.new_nodes_have_more = true;
-    for node in ["n2", "n3"] {
-        world.crash(node, Down::Process);
-        world.start(node);
-        world.run_for(mins(1));
-    }
-    let status = world.ask(1, r#"{"cmd":"status"}"#).to_string();
-    assert!(status.contains("n1 runs an old version"), "{status}");
-}
-
-#[test]
-fn an_old_node_that_has_left_still_finds_its_apps_in_the_metadata() {
-    let world = World::new(first_seed()).nodes(3).app("web");
-    let mut world =
-        world.with(|settings| (settings.old_nodes, settings.new_nodes_have_more) = (1, true)).settled();
-    world.leave("n1");
-    world.run_for(mins(2));
-    let membership = world.node("n3").agent.as_ref().expect("it runs").membership();
-    let meta = &membership.member("n2").expect("it is known").meta;
-    for name in ["t.long", "a.web"] {
-        assert!(picored::wire::serf::tags(meta).any(|(its, _)| its == name), "{name}");
-    }
-}
-
 /// `make many` limits the real memory, which also has the allocator's overhead and the driver's part.
 #[test]
 fn a_site_takes_little_heap() {

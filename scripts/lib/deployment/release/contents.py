@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import os
-import posixpath
 import re
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -58,7 +57,7 @@ def is_id(text: str) -> bool:
 
 
 def id_of(items: Iterable[Item]) -> str:
-    """The release's ID. It must stay what version 0.6 computes for the same folder."""
+    """The release's ID. It is stored on the servers, so the same folder must always give the same one."""
     digest = hashlib.sha256()
     for item in sorted(items, key=lambda item: item.path.split("/")):
         description = item.kind if item.kind == FOLDER else f"{item.kind} {item.content}"
@@ -73,32 +72,3 @@ def listing_of(items: list[Item], release: str) -> bytes:
 
 def with_nuls(paths: Iterable[str]) -> bytes:
     return b"".join(os.fsencode(path) + b"\0" for path in paths)
-
-
-def as_copied(release: str, lines: list[str]) -> list[Item] | None:
-    """What version 0.6 has brought to a release, if its ID proves that. `lines` are its `listing` and `details`."""
-    items: dict[str, Item] = {}
-    late, link = set(), ""
-    for line in lines:
-        word, _, text = line.partition("  ")
-        path = text[2:]
-        if word == "late":
-            late.add(path)
-        elif word == "from":
-            link = path
-        elif word == "to":
-            items[link] = Item(link, LINK, text)
-        elif word == PROGRAM and path in items:
-            items[path] = items[path]._replace(kind=PROGRAM)
-        elif path not in ("", VERSION_FILE):
-            items[path] = Item(path, word) if word in (FOLDER, LINK) else Item(path, FILE, word)
-
-    # A later file also changes the time of its folder.
-    for path in set(items) - late:
-        while path := posixpath.dirname(path):
-            late.discard(path)
-
-    for candidate in list(items.values()), [item for item in items.values() if item.path not in late]:
-        if id_of(candidate) == release:
-            return candidate
-    return None

@@ -47,7 +47,7 @@ class Job:
 @dataclass
 class Journal:
     jobs: dict[int, Job]
-    # The number of each server's last release. A server with version 0.4 has no entry.
+    # The number of each server's last release.
     numbers: dict[str, int]
 
     @staticmethod

@@ -22,11 +22,6 @@ class Page(NamedTuple):
 Pages = dict[str, Page]
 
 
-def can_visit(server: Server) -> bool:
-    """Whether the server's picored has `__visit`. Version 0.6 lacks it."""
-    return not server.attempt("ask", "__visit")[0]
-
-
 def visit(server: Server, config: str = CONFIG, *folder: str) -> Pages:
     lines = server.objects("visit", config, *folder)
     return {line["app"]: Page(*(line[name] for name in Page._fields)) for line in lines}

@@ -66,7 +66,7 @@ class Publication:
             self.command = self.command_of(self.holder())
 
     def can_test(self, folder: SiteFolder) -> bool:
-        return self.root in roots_in(self.configs[folder.name]).values() and pages.can_visit(folder.server)
+        return self.root in roots_in(self.configs[folder.name]).values()
 
     def exposure(self, folder: SiteFolder) -> str:
         """Names the private files that visitors get from the release in use."""
@@ -83,7 +83,7 @@ class Publication:
         self.rolling = Rolling(self.cluster, self.options, self.order.flags, running, apps)
         self.ledger = Ledger.latest(at_once(lambda folder: folder.read("ledger"), self.folders))
 
-        # Version 0.6, an interrupted run or the operator may have brought all servers to one release.
+        # An interrupted run or the operator may have brought all servers to one release.
         in_use = {one.current: one.releases.get(one.current) for one in self.folders if one.current}
         if len(in_use) == 1 and not any(map(self.is_unproved, self.folders)):
             [(release, used)] = in_use.items()
@@ -262,7 +262,6 @@ class Publication:
         folder.look()
 
     def make_ready(self, folder: SiteFolder) -> None:
-        folder.adopt(self.id)
         folder.call("prepare", self.id)
         if self.source:
             private = self.source.private_files() + [path for path in self.recipe.shared if has_private_name(path)]

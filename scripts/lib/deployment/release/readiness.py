@@ -27,7 +27,6 @@ def of_addresses(status: Any, why: Any) -> list[str]:
 
     published = [app for app in why.get("apps", []) if app["name"] in up and app["jobs"]]
     own = [address for app in published for address in app["addresses"] if address["node"] == status["node"]]
-    # Version 0.3 has no flags, so any address that it does not want may be a backup.
-    due = [address for address in own if address["publish"] or "backup" not in address.get("flags", ["backup"])]
+    due = [address for address in own if address["publish"] or "backup" not in address.get("flags", [])]
     due = [address for address in due if "unreachable" not in address.get("flags", [])]
     return [f"{address['address']} is not published: {address['why']}" for address in due if not address["shown"]]

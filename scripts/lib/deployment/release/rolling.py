@@ -87,8 +87,6 @@ class Rolling:
         say(f"On {names}: {drain}, {work}, and return.")
         self.absentees.warn_of_unlisted()
         primaries.warn(self.primaries, [server.name for server in servers], set(self.statuses), self.absentees.running)
-        if old := ", ".join(one.name for one, can in zip(servers, at_once(pages.can_visit, servers)) if not can):
-            say(f"Note: picored on {old} is too old to judge the home page, or to go back. A plain deploy upgrades it.")
 
     def run(self, command: str, reboots: bool, is_release: bool, replays: bool) -> None:
         self.announce(self.servers, f"run `{command}`")
@@ -98,7 +96,7 @@ class Rolling:
                 say(f"Note: an earlier turn on {name} {what}. This command must make up for what that did.")
 
         job = Job(command, reboots or ends_with_reboot(command))
-        if not is_release or only_reboots(command) or not self.journal.numbers:
+        if not is_release or only_reboots(command):
             self.take_turns([(server, job) for server in self.servers])
             return
 
@@ -251,11 +249,11 @@ class Rolling:
         if job.number:
             server.call("put_journal", data=self.journal.text())
 
-        # A server that was out before may stay so. Version 0.4 has no --skip.
+        # A server that was out before may stay so.
         excused = {name for name, status in self.statuses.items() if broken_apps(status) or self.rank(name) == OUT}
         excused |= self.cluster.skipped | set(self.dropped)
-        skip = ["--skip", ",".join(sorted(excused))] if excused and server.name in self.journal.numbers else []
-        any_page = ["--any-page"] if self.options.any_page and pages.can_visit(server) else []
+        skip = ["--skip", ",".join(sorted(excused))] if excused else []
+        any_page = ["--any-page"] if self.options.any_page else []
 
         # After a reboot there is no `maint run` to compare the pages.
         before = pages.visit(server) if job.reboots and not any_page else {}
@@ -300,9 +298,7 @@ def served_only_by(status: Any, repaired: set[str]) -> list[str]:
     """The published apps that no other server has, or will have after its turn or its maintenance."""
 
     def may_serve(other: Any) -> bool:
-        # Version 0.5 does not say.
-        relieves = other.get("relieves", other["member"] in ("alive", "suspect") and other["state"] != "down")
-        return other["node"] in repaired or bool(relieves)
+        return other["node"] in repaired or bool(other["relieves"])
 
     published = {handler["app"] for handler in status.get("handlers", [])}
     return [

@@ -40,7 +40,6 @@ class SiteFolder:
         self.fallback = links.get("fallback", "")
         # The releases, each with the time of its last use.
         self.releases = {words[1]: int(words[2]) for words in lines if words[0] == "release"}
-        self.recorded = {words[1] for words in lines if words[0] == "recorded"}
 
     def in_use(self) -> set[str]:
         return {self.current, self.fallback, self.next} if self.fallback else {self.current}
@@ -56,18 +55,13 @@ class SiteFolder:
         """The files of the current release that deploy has not brought, and that a switch would not take along."""
         if self.current not in self.releases:
             return []
-        if self.current in self.recorded:
-            foreign = list(filter(self.ownership(self.current).is_foreign, self.listing(self.current)))
-        else:
-            late = set(self.lines("late_files", self.current))
-            foreign = [item for item in self.listing(self.current) if f"./{item.path}" in late]
-
+        foreign = filter(self.ownership(self.current).is_foreign, self.listing(self.current))
         staying = tuple(path.rstrip("/") + "/" for path in self.recipe.shared + self.recipe.caches)
         return [item for item in foreign if not f"{item.path}/".startswith(staying)]
 
     def settle(self, release: str, command: str) -> None:
         """Notes that the release has proved itself. From now on, the files that its commands have made belong to it."""
-        if release in self.recorded and self.read(f"{release}/commands"):
+        if self.read(f"{release}/commands"):
             # A full disk must not hold up a rollback.
             with contextlib.suppress(Failure):
                 self.write(f"{release}/brought", self.ownership(release).record())
@@ -81,33 +75,14 @@ class SiteFolder:
             cached = filter(self.recipe.is_cached, paths)
             self.call("delete_in", release, data=contents.with_nuls(f"./{path}" for path in cached))
 
-    def adopt(self, release: str) -> bool:
-        """Gives a release of version 0.6 its record, if its content proves its ID. Returns whether it has one."""
-        if release in self.recorded:
-            return True
-        lines = self.lines("listing", f"releases/{release}") + self.lines("details", release)
-        if (items := contents.as_copied(release, lines)) is None:
-            return False
-
-        self.call("prepare", release)
-        private = [item.path for item in items if contents.has_private_name(item.path)]
-        self.write(f"{release}/private", contents.with_nuls(private))
-        self.write(f"{release}/brought", contents.listing_of(items, release))
-        self.recorded.add(release)
-        return True
-
     def prune(self, releases: list[str]) -> None:
         """Deletes these releases, except for the operator's own files in them."""
-        known = [release for release in releases if self.adopt(release)]
-        for name in self.call("set_aside", *known).split():
+        for name in self.call("set_aside", *releases).split():
             release = name.removesuffix(".pruned")
             files = filter(self.ownership(release).may_delete, self.listing(name))
             if said := self.call("prune", release, data=contents.with_nuls(f"./{item.path}" for item in files)):
                 say(f"{self.name}: {said}")
         self.call("forget_pruned")
-
-        if others := ", ".join(f"{self.root}/releases/{one}" for one in releases if one not in known):
-            say(f"{self.name}: kept {others}, which may have your files in it. Save those, and delete the rest.")
         self.look()
 
     def read(self, record: str) -> bytes:

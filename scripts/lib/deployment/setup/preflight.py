@@ -83,7 +83,7 @@ def read(code: int, output: bytes) -> list[Line]:
     output = output.replace(UNPACKED.encode(), INSTALLED.encode())
     objects: list[Any] = [parsed(line, dict) for line in output.splitlines()]
     if not any("failed" in one for one in objects):
-        # It has crashed, or it is version 0.3, which prints only text.
+        # It has crashed.
         return [Line("fail" if code else "ok", "\n" + output.decode(errors="replace").strip(), "doctor")]
     return [Line(**{key: one[key] for key in Line.__annotations__}) for one in objects if "verdict" in one]
 

@@ -21,8 +21,6 @@ from ..wanted import CONFIG, Files
 from . import phases
 from .preflight import Line, has_failed
 
-RENDER = "__web-files"
-UNKNOWN_COMMAND = 64
 STAGED = f"{CONFIG}.new"
 # Some web servers finish a reload after the command has returned.
 RELOAD_SECS = 3
@@ -103,12 +101,6 @@ class Relay:
         request = json.dumps({"renewals": renewals, "sites": sites, **everywhere})
 
         code, said = server.attempt("web_files", data=request.encode())
-        # A server that leaves may run an old version, and --program may name one.
-        if code == UNKNOWN_COMMAND and (here := Program(Package(), self.cluster.ssh).run_here([RENDER], request)):
-            code, said = here.code, (here.output + here.errors).encode()
-        if code == UNKNOWN_COMMAND:
-            say(f"Note: {server.name} keeps its files for the web server, because its picored cannot make them.")
-            return {}
         if code:
             raise Failure(f"{server.name}: {said.decode(errors='replace').strip()}")
         return dict(json.loads(said))

@@ -6,11 +6,9 @@
 use std::rc::Rc;
 
 use serde::Serialize;
-use serde_json::Value;
 
 use crate::agent::VERSION;
 use crate::agent::operator::overrides::Saved as SavedOverrides;
-use crate::check::AppState;
 use crate::encoding::json::{self, objects};
 use crate::encoding::packed::packed;
 use crate::membership::{self, Listed};
@@ -18,7 +16,7 @@ use crate::safety::copies::Lead;
 use crate::safety::role::SavedRole;
 use crate::{delivery, safety};
 
-/// The format that is written. Every earlier one is still read.
+/// The format that is written. `migrations` converts the earlier ones.
 pub const FORMAT: u32 = 2;
 
 /// The state file that the set-up writes for a new server, which stays out of DNS until another server has reached its
@@ -33,7 +31,7 @@ objects! {
         pub v: u32,
         /// The name of the node that has written the file.
         pub node: Box<str>,
-        /// The fingerprints of the gossip keys. Versions up to 0.7 have not saved them.
+        /// The fingerprints of the gossip keys. An old state file lacks them.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub keys: Vec<Box<str>>,
         /// The member list.
@@ -108,14 +106,13 @@ packed! {
 }
 
 impl Saved {
-    /// Parses a state file. The error is a message for the operator.
+    /// Parses a state file of today's format. The error is a message for the operator.
     pub fn parse(text: &str) -> Result<Self, String> {
         if text.trim_matches(['\0', ' ', '\n']).is_empty() {
             return Err("it is empty".into());
         }
         let damaged = |error: serde_json::Error| format!("it is damaged: {error}");
         match Self::format_of(text).map_err(damaged)? {
-            1 => Self::read_format1(text).map_err(damaged),
             FORMAT => json::read(text).map_err(damaged),
             other => Err(format!(
                 "it has format {other}, but this picored ({VERSION}) reads formats 1 to {FORMAT}"
@@ -133,28 +130,14 @@ impl Saved {
         json::read(text).map(|Header { v }| v)
     }
 
-    /// Reads format 1, which differs from the current one only in the part `delivery`.
-    fn read_format1(text: &str) -> serde_json::Result<Self> {
-        let mut file: Value = json::read(text)?;
-        let old = file.as_object_mut().and_then(|parts| parts.remove("delivery")).unwrap_or_default();
-        let saved: Self = json::read(&serde_json::to_vec(&file)?)?;
-        Ok(Self { delivery: delivery::saved::format1::read(&old, &saved.node)?, ..saved })
-    }
-
     /// Whether the set-up has written this file before the first start. It then contains no earlier state.
     pub(crate) fn is_placeholder(&self) -> bool {
         self.node.is_empty()
     }
 
-    /// Whether `app` needs no `grace`. Version 0.3 does not save `started_apps`, so there it is an app that was up
-    /// before a restart in place.
+    /// Whether `app` needs no `grace`.
     pub(super) fn has_started(&self, app: &str) -> bool {
-        let was_up =
-            |(name, state): &(Box<str>, Box<str>)| **name == *app && **state == *AppState::Up.as_str();
-        match &self.started_apps {
-            Some(apps) => apps.iter().any(|name| **name == *app),
-            None => self.acts_since.is_some() && self.check_results.iter().any(was_up),
-        }
+        self.started_apps.iter().flatten().any(|name| **name == *app)
     }
 
     /// Whether the server has moved to another cluster since it saved this state. The state must then be dropped,

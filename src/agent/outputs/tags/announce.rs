@@ -47,9 +47,7 @@ impl Agent {
         let mut tags = source.collect();
         tags.add_hints(self.status_hints());
 
-        let peers =
-            Vec::from_iter(self.membership.members().filter(|member| member.name != self.identity.node));
-        tags.encode(&peers)
+        tags.encode(self.membership.members().len() - 1)
     }
 
     /// Stores the message that some tags do not fit, so that `status` shows it. Logs it if it is new.

@@ -2,23 +2,21 @@
 //!
 //! Gossip carries at most [`META_MAX`] bytes of tags, as *metadata*. A node that has more also offers *long tags*, which
 //! contain all of them and travel over TCP (`wire/README.md`). Its metadata then announces those, and has as much as fits.
-//! Old versions of picored cannot read long tags.
 //!
 //! The tags come in classes. The *needed* ones are those that the safety rules read. Then follow short *hints*, the
 //! *causes*, which explain faults to the operator, and the *fingerprint*, which has hashes of the settings.
 
 use super::{Encoded, OwnTags};
 use crate::limits::{LONG_TAGS_COUNT_MAX, LONG_TAGS_MAX, LONG_TAGS_NODES_MAX, META_MAX, REASON_MAX};
-use crate::membership::{Member, State};
 use crate::tags::{Announcement, Entry, Name, encode, size};
-use crate::text::{printable, shortened};
+use crate::text::shortened;
 
 /// The most bytes that the encoding adds for one more tag.
 const TAG_OVERHEAD: usize = 8;
 
 impl OwnTags {
-    /// Encodes the tags for gossip. `peers` are the other members.
-    pub fn encode(&self, peers: &[&Member]) -> Encoded {
+    /// Encodes the tags for gossip. `peer_count` is the number of other members.
+    pub fn encode(&self, peer_count: usize) -> Encoded {
         // 1. Everything fits into the metadata.
         let long = self.fit(self.needed.clone(), LONG_TAGS_MAX);
         if long.len() <= META_MAX {
@@ -28,7 +26,7 @@ impl OwnTags {
         // 2. The metadata has the needed tags, and announces long tags for the rest. A large cluster skips this case,
         // because every member would have to fetch them.
         let needed_tags_fit = size(&self.needed) <= META_MAX;
-        let is_large_cluster = peers.len() >= LONG_TAGS_NODES_MAX;
+        let is_large_cluster = peer_count >= LONG_TAGS_NODES_MAX;
         if needed_tags_fit && !is_large_cluster {
             let is_needed = false; // The long tags add nothing that the safety rules need.
             let announcing = [&self.needed[..], &[Announcement::entry(&long, is_needed)]].concat();
@@ -37,36 +35,19 @@ impl OwnTags {
             }
         }
 
-        // 3. The metadata has the needed tags, and the rest is cut to fit. There are no long tags, because the cluster
-        // is large or has a member of an old version, which would not read them.
-        let old: Vec<&Member> =
-            peers.iter().copied().filter(|peer| peer.tags().predate_long_tags()).collect();
-        let present_old_member = old.iter().copied().find(|member| member.state != State::Left);
-        if needed_tags_fit && (is_large_cluster || present_old_member.is_some()) {
+        // 3. The metadata has the needed tags, and the rest is cut to fit.
+        if needed_tags_fit && is_large_cluster {
             return Encoded::without_long_tags(self.fit(self.needed.clone(), META_MAX));
         }
 
-        // 4. The needed tags travel as long tags, and the metadata has only an excerpt of them. The excerpt is chosen
-        // for the members of old versions. That includes those that have left, because they may return while this node
-        // cannot be reached.
-        let problem = self.problem_with_excerpt(present_old_member);
-        Encoded { meta: self.excerpt(&long, &old, peers.is_empty()), long, problem }
-    }
-
-    /// The message for the operator if some members will not get all needed tags. Either those do not even fit into the
-    /// long tags, or there is an `old_member`, which cannot read long tags.
-    fn problem_with_excerpt(&self, old_member: Option<&Member>) -> Option<String> {
-        if size(&self.needed) > LONG_TAGS_MAX {
-            return Some(format!(
+        // 4. The needed tags travel as long tags, and the metadata has only an excerpt of them.
+        let problem = (size(&self.needed) > LONG_TAGS_MAX).then(|| {
+            format!(
                 "this node's tags exceed {LONG_TAGS_MAX} bytes, so the maintenance that was set here last has no \
                  effect; end it, and set it on another node"
-            ));
-        }
-        Some(format!(
-            "this node's apps, handlers and tags need more than {META_MAX} bytes of gossip metadata, and {} runs \
-                 an old version that sees only a part of them; upgrade picored there",
-            printable(&old_member?.name)
-        ))
+            )
+        });
+        Encoded { meta: self.excerpt(&long), long, problem }
     }
 
     /// Encodes `tags`, and as many of the hints, the causes and the fingerprint as fit into `max` bytes.

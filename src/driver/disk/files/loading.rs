@@ -15,12 +15,12 @@ use super::load_error::{LoadError, LoadErrorKind};
 use super::own_address::current_address;
 use super::programs::{ProgramFlaw, inspect_configured};
 use super::reading::{host_name, read_bounded, read_config, read_secret};
-use crate::agent::state::Saved;
 use crate::config::{Config, Problem, Server, fold};
 use crate::driver::disk::Disk;
 use crate::driver::net::advertise;
 use crate::limits::STATE_FILE_MAX;
 use crate::membership::Target;
+use crate::migrations;
 
 /// Reads and checks the configuration, its secrets and the programs that it names.
 ///
@@ -141,7 +141,7 @@ fn ask_optional(disk: &mut Disk, question: impl FnOnce() -> Option<String>) -> O
 /// this machine has one of its addresses. `None` unless exactly one entry counts.
 fn confirmed_entry(config: &Config, host_name: &str) -> Option<String> {
     let state = read_bounded(Path::new(&*config.state), STATE_FILE_MAX).ok();
-    let saved = state.and_then(|(text, _)| Saved::parse(&text).ok());
+    let saved = state.and_then(|(text, _)| migrations::state(&text).ok());
     let is_confirmed = |server: &&Server| {
         saved.as_ref().is_some_and(|saved| saved.node == server.name)
             || server.addrs.iter().any(|&addr| advertise::is_own(addr))

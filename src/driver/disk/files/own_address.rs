@@ -3,13 +3,18 @@
 //! The address is remembered in a file beside the state file, so that an outdated answer from DNS cannot change it at a
 //! restart. `tools/upkeep/locate.rs` writes that file.
 
+use core::convert::identity;
 use core::net::IpAddr;
 use std::fs;
+use std::io::ErrorKind;
 use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 
-use crate::encoding::json;
+use super::reading::reason;
+use crate::encoding::versioned;
 use crate::safety::changing_address::AddressMemory;
+
+const FORMAT: u64 = 1;
 
 impl AddressMemory {
     /// The file's path, for the state file at `state`.
@@ -17,16 +22,28 @@ impl AddressMemory {
         format!("{state}.address").into()
     }
 
-    /// Returns `None` if the file is missing, is damaged, or is about another host name.
-    pub fn read(state: &str, host: &str) -> Option<Self> {
-        let memory: Self = json::read(&fs::read(Self::path(state)).ok()?).ok()?;
-        (memory.host == host).then_some(memory)
+    /// Returns `None` if the file is missing, or is about another host name. The error says why it cannot be read.
+    pub fn read(state: &str, host: &str) -> Result<Option<Self>, String> {
+        let memory: Self = match fs::read(Self::path(state)) {
+            Ok(bytes) => versioned::read(&bytes, FORMAT, identity)?,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(reason(&error)),
+        };
+        Ok((memory.host == host).then_some(memory))
+    }
+
+    /// The file's content.
+    pub fn text(&self) -> String {
+        versioned::text(self, FORMAT)
     }
 }
 
-/// The remembered address, or else the one that DNS gives.
+/// The remembered address, or else the one that DNS gives. An unreadable file must not keep the daemon from starting, and
+/// the next look-up reports it.
 pub fn current_address(state: &str, host: &str) -> Result<IpAddr, String> {
-    AddressMemory::read(state, host).map_or_else(|| look_up_host(host), |memory| Ok(memory.addr))
+    AddressMemory::read(state, host)
+        .unwrap_or_default()
+        .map_or_else(|| look_up_host(host), |memory| Ok(memory.addr))
 }
 
 /// The address for which a server's host name stands. IPv4 is preferred, because the IPv6 address in a router's dynamic

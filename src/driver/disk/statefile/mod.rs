@@ -7,7 +7,6 @@
 //! | `NAME.previous` | The state before the last write. It is the fallback. |
 //! | `NAME.damaged` | A file whose content was invalid. |
 //! | `NAME.unread` | A file that an I/O error or a hung disk kept from being read. It may be intact. |
-//! | `NAME.format1` | The last state in the format of version 0.1. |
 
 mod reading;
 mod writing;

@@ -22,7 +22,7 @@ pub struct LoadedState {
     pub warnings: Vec<String>,
 }
 
-/// Does the work of [`Saved::parse`], possibly in another process.
+/// Parses a state file, possibly in another process.
 type Parse<'a> = &'a dyn Fn(&str) -> Result<Saved, String>;
 
 enum ReadError {
@@ -135,7 +135,7 @@ impl StateFile {
 /// Removes the temporary files of interrupted writes. The daemon has the lock, so no other process uses them.
 fn remove_temp_files(path: &Path) {
     let _ = fs::remove_file(temp_path(path));
-    for suffix in ["previous", "unread", "format1"] {
+    for suffix in ["previous", "unread"] {
         let _ = fs::remove_file(temp_path(&beside(path, suffix)));
     }
 }

@@ -13,7 +13,7 @@ fn test_folder(name: &str) -> PathBuf {
 }
 
 fn state(node: &str) -> String {
-    r#"{"v":1,"node":"NODE","membership":{"incarnation":4,"at":1798012800,"members":[],"forgotten":[]},
+    r#"{"v":2,"node":"NODE","membership":{"incarnation":4,"at":1798012800,"members":[],"forgotten":[]},
         "delivery":{"handlers":[]},"safety":{"voters":[],"seen":[]},"overrides":{"words":[]},"verdicts":[]}"#
         .replace("NODE", node)
 }
@@ -45,25 +45,6 @@ fn a_state_is_replaced_as_a_whole_and_the_previous_one_is_kept() {
         assert_eq!(fs::metadata(file).unwrap().mode() & 0o777, 0o600);
     }
     assert_eq!(fs::metadata(&folder).unwrap().mode() & 0o777, 0o700);
-    fs::remove_dir_all(&folder).unwrap();
-}
-
-#[test]
-fn the_last_state_in_format_1_is_kept_for_a_downgrade() {
-    let folder = test_folder("format1");
-    let (path, kept) = (folder.join("state.json"), folder.join("state.json.format1"));
-    let newer = r#"{"v":2}"#;
-    write(&path, newer).unwrap();
-    write(&path, newer).unwrap();
-    assert!(!kept.exists());
-    // The second round is another upgrade after a downgrade.
-    for name in ["a", "b"] {
-        for text in [&state(name), newer, newer, newer] {
-            assert_eq!(write(&path, text), Ok(None));
-        }
-        assert_eq!(fs::read_to_string(&kept).unwrap(), state(name));
-        assert_eq!(fs::metadata(&kept).unwrap().mode() & 0o777, 0o600);
-    }
     fs::remove_dir_all(&folder).unwrap();
 }
 

@@ -9,7 +9,6 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use super::{StateFile, check_file_type, resolve_links};
-use crate::agent::state::Saved;
 use crate::driver::disk::files::reason;
 use crate::driver::disk::paths::{beside, folder, give_to_owner, make_folder, remove, temp_path};
 use crate::limits::STATE_FILE_MAX;
@@ -60,9 +59,6 @@ impl StateFile {
         file.sync_all()?;
 
         let mut warnings = Vec::new();
-        if let Err(error) = self.keep_format1(path, text) {
-            warnings.push(format!("the state in format 1 could not be kept: {}", reason(&error)));
-        }
         // Give the old file a second name. If it could not be read at start-up, it may hold a state that exists nowhere
         // else, so failing to keep it fails the write.
         if self.unread {
@@ -77,16 +73,6 @@ impl StateFile {
             warnings.push(format!("its directory could not be synced to the disk: {}", reason(&error)));
         }
         Ok(warnings)
-    }
-
-    /// If this write replaces a file in format 1 with a newer format, keeps the old file as `NAME.format1`. An operator
-    /// needs it to go back to version 0.1.
-    fn keep_format1(&self, path: &Path, new_text: &str) -> io::Result<()> {
-        let is_format1 = |text: &str| Saved::format_of(text).is_ok_and(|format| format == 1);
-        if (self.operations.read)(path).is_ok_and(|old| is_format1(&old)) && !is_format1(new_text) {
-            self.keep_as(path, &beside(path, "format1"))?;
-        }
-        Ok(())
     }
 
     /// Atomically replaces `kept_as` with a hard link to `path`, or with a copy if the file system has no links.

@@ -3,9 +3,6 @@
 //! Recent time comes as *spans*, which are stretches with one state, and older time as *sums* for an hour or a day. A
 //! server's *loss* is what its failures have cost the visitors, as the time for which the whole site would have been
 //! down. A site's bar shows its servers' losses as downtime of the site.
-//!
-//! Some operators still use a status page from version 0.4, because they have edited it. That page knows fewer states, so
-//! a bar's `state` and `spans` use only those.
 
 use serde::Serialize;
 
@@ -20,7 +17,7 @@ pub(super) struct Bar<'a> {
     app: &'a str,
     /// The server's name. Empty for a site.
     node: &'a str,
-    /// The current state, as one that the page of version 0.4 can draw.
+    /// The current state, as one that a bar can show.
     state: &'static str,
     /// The current state, which here may also be "overloaded", "flaky", "read-only" or "on its standby".
     condition: &'static str,
@@ -127,7 +124,7 @@ fn is_fault(state: State) -> bool {
     state.fails() || state == State::Flaky
 }
 
-/// The nearest state that the page of version 0.4 can draw.
+/// The nearest state that a bar can show.
 fn drawn_state(state: State) -> State {
     match state {
         State::Recovered | State::OnStandby => State::Up,

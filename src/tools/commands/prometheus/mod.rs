@@ -42,14 +42,8 @@ fn add_cluster(out: &mut Metrics, status: &Status) {
     // `waiting` is the reason why this node may make no changes.
     out.one("may_act", "Whether this node may make changes.", Some(status.waiting.is_none().into()));
     out.one("quorum", "Whether this node has quorum.", has_quorum);
-    out.one("witnesses_answering", "Witnesses that answer this node.", witnesses_answering(status));
+    out.one("witnesses_answering", "Witnesses that answer this node.", status.witnesses_answering);
     out.add("members", "Members as this node sees them.", &["state"], members.into());
-}
-
-/// The number of witnesses that answer this node. A daemon of version 0.3 or earlier sends it only in the text
-/// `witness`, as in `2/3`.
-fn witnesses_answering(status: &Status) -> Option<u64> {
-    status.witnesses_answering.or_else(|| status.witness.as_ref()?.split('/').next()?.parse().ok())
 }
 
 /// Adds the metrics about the daemon's process and its traffic.

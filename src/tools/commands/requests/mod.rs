@@ -59,6 +59,10 @@ pub fn finish(result: Result<u8, Failure>) -> u8 {
 fn show_reply(socket: &Path, request: &Request, json: bool) -> Result<u8, Failure> {
     let (mut reply, colour) = (reply_to(socket, request)?, has_colour());
     let (text, code) = match request {
+        // Scripts take the exit codes up to 2 for a running daemon.
+        Request::Status { .. } if let Some(text) = reply.too_old() => {
+            (format!("PICORED WARNING - {text}\n"), 1)
+        }
         Request::Status { verbose } => {
             reply = reply.require("code")?;
             let status: Status = reply.parse()?;

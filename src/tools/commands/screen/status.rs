@@ -30,8 +30,7 @@ pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     };
     push_line(&mut out, &tone.paint(&first_line(&status.summary), colour));
 
-    // The short form needs the list of servers, which an older daemon does not send.
-    let is_healthy = status.problems.is_empty() && !status.servers.is_empty();
+    let is_healthy = status.problems.is_empty();
     let rows = status.servers.len() + status.apps.len() + status.handlers.len();
     if !verbose && is_healthy && status.apps.len() <= alike::LISTED_MAX {
         short_form(&mut out, status, colour);

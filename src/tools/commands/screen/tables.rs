@@ -29,10 +29,7 @@ pub fn servers(out: &mut String, status: &Status, colour: bool) {
             (None, None) => table.cell("-"),
         }
     }
-    // An older daemon lists no servers.
-    if !status.servers.is_empty() {
-        push_table(out, &table, colour);
-    }
+    push_table(out, &table, colour);
 }
 
 /// Appends a row for each app, and names the safety rules that have changed its addresses. With `verbose`, the

@@ -12,9 +12,10 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use crate::agent::state::{OF_NEWCOMER, Saved};
+use crate::agent::state::OF_NEWCOMER;
 use crate::driver::disk::files;
 use crate::encoding::json;
+use crate::migrations;
 use crate::tools::host::file::{Access, Owner, Replacement};
 use crate::tools::setup::facts::{LAST_RUNS, UNTESTED_ALERTS};
 use crate::tools::setup::plan::json_edit::with_member;
@@ -34,7 +35,7 @@ pub fn note(work: &Work) -> Result<(), String> {
     // the server out of DNS until a peer has reached it. If there is no valid state file, `OF_NEWCOMER` is written: a
     // whole state file with only that flag.
     let path = Path::new(&work.state_file);
-    let saved = fs::read_to_string(path).ok().filter(|text| Saved::parse(text).is_ok());
+    let saved = fs::read_to_string(path).ok().filter(|text| migrations::state(text).is_ok());
     let text = saved.map_or(OF_NEWCOMER.into(), |text| with_member(&text, "is_newcomer", "true"));
     write_private(path, &text, path.parent().map_or(Owner::ThisProcess, owner_of))
 }

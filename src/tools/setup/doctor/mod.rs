@@ -26,7 +26,9 @@ mod witnesses;
 use std::ffi::OsString;
 use std::path::Path;
 
+use crate::config::Config;
 use crate::tools::roster;
+use crate::tools::setup::facts::refuse_old_members;
 use crate::tools::web::WebCheckup;
 use circumstances::Circumstances;
 use dry_runs::DryRunOptions;
@@ -87,12 +89,21 @@ pub fn doctor(path: &Path, options: &DoctorOptions, json: bool) -> u8 {
         witnesses::all(&mut report, &config);
         ports::peers(&mut report, &config, peers);
         verify::others(&mut report, &config);
+        old_members(&mut report, &config);
         if let Some(web) = web {
             web.run(&mut report, path, &config);
             protections::missing(&mut report, path, &config);
         }
     }
     report.finish()
+}
+
+fn old_members(report: &mut DoctorReport, config: &Config) {
+    let members = roster::members_at(Path::new(&*config.control)).unwrap_or_default();
+    if let Err(why) = refuse_old_members(&members) {
+        report.begin(Test::Version, "");
+        report.fail(&why, "");
+    }
 }
 
 /// Runs [`TRY_HANDLER`], and returns the exit code. It prints its results as JSON.

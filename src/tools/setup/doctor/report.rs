@@ -54,6 +54,8 @@ names! {
         Port = "port",
         /// Another server's web port.
         Verify = "verify",
+        /// Another server's version of picored.
+        Version = "version",
         /// The relay, which lets any server renew a certificate.
         Renewal = "renewal",
         HandOver = "hand-over",

@@ -57,17 +57,7 @@ pub fn advertise(node: &Node, all: &[Node]) -> Option<IpAddr> {
 pub fn witnesses(nodes: &[Node], name_server: Option<IpAddr>) -> String {
     let families = IpFamily::common(nodes).map_or(vec![IpFamily::V4, IpFamily::V6], |family| vec![family]);
     let name_server = name_server.filter(|addr| families.contains(&IpFamily::of(*addr)));
-    witnesses_in(families, nodes, name_server)
-}
 
-/// The entries of `safety.witness` as versions 0.3 and 0.4 wrote them.
-pub fn released_witnesses(nodes: &[Node], name_server: Option<IpAddr>) -> String {
-    witnesses_in(vec![IpFamily::V4], nodes, name_server)
-}
-
-/// The entries for the public resolvers of these families. `name_server` comes first, unless it is one of the servers
-/// or a loopback address.
-fn witnesses_in(families: Vec<IpFamily>, nodes: &[Node], name_server: Option<IpAddr>) -> String {
     let mut endpoints = Vec::new();
     if let Some(addr) = name_server
         && !addr.is_loopback()

@@ -11,7 +11,7 @@ use super::{alerts, changes, program};
 use crate::config::Config;
 use crate::encoding::json::{members, objects};
 use crate::tools::host::file::Files;
-use crate::tools::setup::facts::{CONFIG, Facts, LastRun, is_unlisted, predates, settings_in};
+use crate::tools::setup::facts::{CONFIG, Facts, LastRun, is_unlisted, refuse_old_members, settings_in};
 
 objects! {
     /// What a set-up has to do on one server.
@@ -63,21 +63,19 @@ impl Work {
         let (facts, settings) = (&server.facts, settings_in(&files));
         let old = facts.config();
         let supervisor = program::supervisor(facts, options.no_cron);
-        // A server has no release number if it is new, or if it runs a version before 0.5, which did not count
-        // releases.
-        let has_no_number = !facts.files.contains_key(CONFIG)
-            || facts.status.as_ref().is_some_and(|status| predates(status, 5));
+        let is_new = !facts.files.contains_key(CONFIG);
+        let obstacle = refuse_old_members(&facts.members).and(program::refuse_second_program(facts, options));
 
         let mut work = Self {
             name: server.name.clone(),
-            obstacle: program::refuse_second_program(facts, options).and(supervisor.clone()).err(),
+            obstacle: obstacle.and(supervisor.clone()).err(),
             prefix: program::prefix(facts, options),
             supervisor: supervisor.unwrap_or_default(),
             page_folder: settings["status_page"]["folder"].as_str().unwrap_or_default().into(),
             state_file: config.state.to_string(),
             new_apps: new_apps(facts, old.as_ref(), config),
             must_answer: facts.status.is_none() && !has_outside_off(&settings),
-            release: if has_no_number { Some(release) } else { None },
+            release: if is_new { Some(release) } else { None },
             files,
             ..Self::default()
         };

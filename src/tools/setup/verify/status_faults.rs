@@ -10,7 +10,6 @@ use crate::delivery::{Mode, Phase};
 use crate::membership::State;
 use crate::safety::copies::CopyState;
 use crate::safety::ranking::site::SiteState;
-use crate::tools::setup::facts::predates;
 
 /// Lists why this server is not a working member. It may run under the wrong name, fail to see an expected server, be
 /// barred from acting by the safety rules, or have an app that is down.
@@ -95,10 +94,8 @@ pub fn address_faults(status: &Status, why: &Why) -> Vec<String> {
             let is_desired = address.publish == Some(true);
             let is_published = address.shown == Some(true);
             let is_unreachable = address.flags.iter().any(|flag| *flag == Flag::Unreachable);
-            // Version 0.3 has no flags, so any address that it does not want may be a backup.
-            let may_be_backup = address.flags.iter().any(|flag| *flag == Flag::Backup) || predates(status, 4);
+            let is_unneeded_backup = !is_desired && address.flags.iter().any(|flag| *flag == Flag::Backup);
 
-            let is_unneeded_backup = may_be_backup && !is_desired;
             if !is_published && !is_unneeded_backup && !is_unreachable {
                 faults.push(format!("{} is not published: {}", address.address, address.why));
             }

@@ -15,7 +15,11 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
 use crate::driver::disk::files;
+use crate::encoding::versioned;
 use crate::tools::host::file::{Access, Replacement};
 
 /// Returns a function for `map_err` that turns an I/O error into a message with this path.
@@ -121,5 +125,23 @@ pub fn begins_with(mut file: File, start: File) -> io::Result<bool> {
             return Ok(false);
         }
         start.consume(other.len());
+    }
+}
+
+/// Reads one of the app's small stored files. A missing one counts as empty. See [`versioned::read`].
+pub fn read_stored<T: Default + DeserializeOwned>(
+    path: &Path,
+    format: u64,
+    migrate: fn(Value) -> Value,
+) -> Result<T, String> {
+    match fs::read(path) {
+        Ok(bytes) => versioned::read(&bytes, format, migrate).map_err(|why| {
+            format!(
+                "cannot read {}: {why}. Restore that file, or move it away to go on without it",
+                path.display()
+            )
+        }),
+        Err(missing) if missing.kind() == std::io::ErrorKind::NotFound => Ok(T::default()),
+        Err(other) => Err(error(path)(other)),
     }
 }

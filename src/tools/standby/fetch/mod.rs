@@ -50,7 +50,7 @@ pub fn run(link: &SshLink<'_>, occasion: CopyOccasion, say: Say<'_>) -> Result<V
     let (site, began) = (link.site, Instant::now());
     let role = site.daemon().role()?;
     note_service(site, &role)?;
-    let record = CopyRecord::read(site);
+    let record = CopyRecord::read(site)?;
     let proved = |(entry, loaded): (&String, _)| {
         (entry.clone(), last_dump::proved_pieces(&site.dump_folder(entry), loaded))
     };
@@ -124,7 +124,7 @@ fn begin<'a>(
     own_term: u64,
 ) -> Result<Context<'a>, String> {
     let site = link.site;
-    let (mut record, served) = (CopyRecord::read(site), Served::read(site).version());
+    let (mut record, served) = (CopyRecord::read(site)?, Served::read(site)?.version());
     record.parts.retain(|entry, _| entries.contains(&entry.as_str()));
 
     // The primary is new if any of our data is from another term. Three places may show that: the record, the daemon,

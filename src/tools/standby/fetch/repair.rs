@@ -29,7 +29,7 @@ pub enum Threshold {
 /// Loads the last dump again into each database that needs it. It fails if a database cannot be repaired. With
 /// [`Threshold::AnyLost`], it also fails if a folder has lost over half of its files.
 pub fn run(site: &StandbyApp<'_>, threshold: Threshold) -> Result<(), String> {
-    let (mut record, term) = (CopyRecord::read(site), site.daemon().role()?.term);
+    let (mut record, term) = (CopyRecord::read(site)?, site.daemon().role()?.term);
     let mut result = Ok(());
 
     for (entry, data) in site.parts() {

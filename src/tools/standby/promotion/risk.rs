@@ -30,7 +30,9 @@ pub fn obstacle(site: &StandbyApp<'_>, role: &Role) -> Option<String> {
         Some(format!("{primary} still takes writes, which would be lost. {force_advice}"))
     } else if role.has_writes {
         Some(format!("{primary} still takes writes; run `picored maint on` there, and copy its data"))
-    } else if let Some(flaw) = CopyRecord::read(site).flaws(site).first() {
+    } else if let Some(flaw) =
+        CopyRecord::read(site).map_or_else(|why| vec![why], |record| record.flaws(site)).first()
+    {
         Some(format!("{flaw}. {force_advice}"))
     } else if role.is_stale && site.copying() != Copying::Unknown {
         // The last copy is too old for a promotion without `--force`.

@@ -88,7 +88,7 @@ fn answer(
             json!(export::run(site, &node, standby, &known)?)
         }
         Step::List { position, databases } => json!(export::list_again(site, &node, position, &databases)?),
-        Step::Inheritance => json!(CopyRecord::read(site).inheritance()),
+        Step::Inheritance => json!(CopyRecord::read(site)?.inheritance()),
         Step::End => json!(fs::remove_dir_all(dumps_for(site, &node)).is_ok()),
         // The flag says whether the drain is forced, and so goes on even if a write may still arrive.
         Step::Drain => json!(drain::run(site, false)?.freeze),

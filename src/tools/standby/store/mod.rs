@@ -8,7 +8,7 @@
 //! | `2027-01-04/18-00-00` | `Ordinary` | What a routine copy has replaced |
 //! | `STAMP-replaced` | `LastState` | The data before an unusual copy, such as one from a new primary or with `--force` |
 //! | `STAMP-replaced` with [`NOTICE`] | `Lasting` | Writes that the primary lacks |
-//! | Any other name | `Lasting` | The data from before the first copy, or a save of version 0.9 |
+//! | Any other name | `Lasting` | The data from before the first copy, or a save of format 1 |
 //!
 //! This file names and lists the saves. `contents.rs` writes into them, and `room.rs` deletes them.
 
@@ -154,7 +154,7 @@ impl Save {
     fn exceptional(name: String, path: PathBuf) -> Self {
         let expires = name.ends_with(EXPIRING_ENDING) && !path.join(NOTICE).exists();
         let kind = if expires { SaveKind::LastState } else { SaveKind::Lasting };
-        // Version 0.9 has a save named `before-reboot`. A name without a date gets an empty stamp, and so sorts as the
+        // Format 1 has a save named `before-reboot`. A name without a date gets an empty stamp, and so sorts as the
         // oldest.
         let stamp = if has_date(&name) { name } else { String::new() };
         Self { path, kind, stamp }

@@ -5,33 +5,24 @@ use std::fs;
 use std::io::Write;
 use std::path::Path;
 
-use crate::encoding::hash::Fnv;
 use crate::tools::history_files::{Access, head, replace};
 
 /// The text by which picored recognizes these files as its own. Every version has it near the start of each. It is
 /// unrelated to the marks of the hand-over.
 pub const MARK: &str = "picored's status page";
-/// The hash of version 0.4's `index.html`, from its third line on. That page has its own script inside, so an update of
-/// `picored.js` would not reach it.
-const INDEX_OF_0_4: u32 = 0xf861_5f2c;
 
 const INDEX: &[u8] = include_bytes!("../../../../etc/status/index.html");
 const SCRIPT: &[u8] = include_bytes!("../../../../etc/status/picored.js");
 const STYLE: &[u8] = include_bytes!("../../../../etc/status/picored.css");
 const ICON: &[u8] = include_bytes!("../../../../etc/status/picored.svg");
 
-/// Writes the files that `index.html` loads, and replaces an unedited copy of version 0.4's page.
+/// Writes the files that `index.html` loads.
 pub fn update(folder: &Path) -> Result<(), String> {
     for (name, content) in [("picored.js", SCRIPT), ("picored.css", STYLE), ("picored.svg", ICON)] {
         let path = folder.join(name);
         if !is_foreign(&path, MARK) && fs::read(&path).unwrap_or_default() != content {
             write(&path, content)?;
         }
-    }
-
-    let index = folder.join("index.html");
-    if !index.is_symlink() && is_of_0_4(&index) {
-        write(&index, INDEX)?;
     }
     Ok(())
 }
@@ -49,13 +40,6 @@ pub fn is_foreign(path: &Path, signature: &str) -> bool {
 /// Whether the file exists and is not empty. A power cut can leave a new file empty.
 fn has_content(path: &Path) -> bool {
     path.metadata().is_ok_and(|metadata| metadata.len() > 0)
-}
-
-/// Whether the file is the unedited `index.html` of version 0.4.
-fn is_of_0_4(index: &Path) -> bool {
-    let text = fs::read_to_string(index).unwrap_or_default();
-    let body = text.splitn(3, '\n').nth(2).unwrap_or_default();
-    Fnv::start().write(body.as_bytes()).hash() == INDEX_OF_0_4
 }
 
 /// Replaces the file with one that everybody may read.

@@ -15,10 +15,9 @@ impl<'a> View<'a> {
         let differences = fingerprint::differences(self.membership.members());
         problems.extend(differences.into_iter().map(Problem::Differs));
 
-        // The `nodes`, checks and alerts. Retired servers keep their old file, and are not compared.
-        let setups =
-            setup::SetupDifference::among_running(self.membership.members(), &self.rules.config.retired);
-        problems.extend(setups.map(|difference| Problem::Logged(difference.to_string())));
+        // The `nodes`, checks and alerts, and the version of picored.
+        let setups = setup::SetupFault::among_running(self.membership.members(), &self.rules.config.retired);
+        problems.extend(setups.map(|fault| Problem::Logged(fault.text)));
     }
 
     /// Adds the server names in the settings `members` and `prefer` that no member has. It waits until all `join`

@@ -80,11 +80,9 @@ impl Earlier {
         }
 
         // Start with all settings, and take away those that may be replaced: what init has derived from the servers,
-        // what older versions of init wrote differently, and the servers themselves unless the operator has edited
-        // them.
+        // and the servers themselves unless the operator has edited them.
         let mut must_stay = stamp::settings(&self.0);
         replaceable::drop_derived(&mut must_stay);
-        replaceable::drop_forms_of_released_versions(&mut must_stay, new);
         if !stamp::shows_edited_servers(&self.0) {
             replaceable::drop_servers(&mut must_stay, new);
         }

@@ -1,7 +1,6 @@
 //! The settings that `init --output` may replace even in a file that the operator has edited.
 //!
-//! Those are the servers, the values that init has derived from them, and what older versions of init wrote
-//! differently. Each function removes such settings from the `old` file's JSON. The caller then requires that the `new`
+//! Those are the servers, and the values that init has derived from them. Each function removes such settings from the `old` file's JSON. The caller then requires that the `new`
 //! file has all settings that are left.
 //!
 //! For example, `"DNS_TYPES": "A"` is removed if init would have written that for the old servers. If init would have
@@ -15,13 +14,6 @@ use crate::encoding::json::{self, is_comment, members};
 use crate::tools::setup::advice::PROPOSED_PUBLISH_MAX;
 use crate::tools::setup::init::families;
 use crate::tools::setup::init::nodes::Node;
-
-/// The comment on `checks` as versions 0.3 and 0.4 wrote it. It is the only comment whose wording has changed.
-const RELEASED_COMMENT: &str = concat!(
-    "All must pass. This one requests the page from the local web server, whatever DNS says. ",
-    r#"A redirect counts as a failure. Other kinds: {"tcp": "127.0.0.1:5432"}, {"unix": "/run/app.sock"}, "#,
-    r#"{"exec": ["/path/program", "argument"]}"#
-);
 
 /// Removes from `old` what `--nodes` or `--join` may replace. If a server stays but would lose an address or its login,
 /// that setting is kept, so that the loss is reported.
@@ -69,45 +61,10 @@ pub fn drop_derived(old: &mut Value) {
         remove_if_equal(old, &format!("/handlers/{handler}/env"), "DNS_TYPES", &types);
     }
 
-    // The witnesses, as this version or an older one would have written them. `//witness` is the setting as a comment,
-    // in the file that init prints for editing.
+    // `//witness` is the setting as a comment, in the file that init prints for editing.
     let list = |entries: String| json::read(&format!("[{entries}]")).unwrap_or_default();
     remove_if_equal(old, "/safety", "//witness", &list(families::witnesses(&nodes, None)));
-    remove_if_equal(old, "/safety", "//witness", &list(families::released_witnesses(&nodes, None)));
     remove_if_equal(old, "/safety", "witness", &list(families::witnesses(&nodes, name_server)));
-    remove_if_equal(old, "/safety", "witness", &list(families::released_witnesses(&nodes, name_server)));
-}
-
-/// Removes from `old` what older versions of init wrote differently for the same options.
-pub fn drop_forms_of_released_versions(old: &mut Value, new: &Value) {
-    remove_if_equal(old, "/apps/web", "// checks", &RELEASED_COMMENT.into());
-    // Older versions called the handler `refuse` by the name `door`.
-    remove_if_equal(old, "/handlers", "door", &new["handlers"]["refuse"]);
-
-    // Version 0.3 sent the check to localhost, and guessed the zone. So the new check is rewritten into that old form.
-    // If the old file has exactly that check and a `DNS_ZONE`, the check may be replaced, and so may a zone that equals
-    // the guess.
-    let mut checks = new["apps"]["web"]["checks"].clone();
-    remove(&mut checks, "/0", "address");
-    if let Some(Value::String(url)) = checks.pointer_mut("/0/http") {
-        *url = url.replace("{addr}", "127.0.0.1");
-    }
-    let env = &old["handlers"]["dns"]["env"];
-    if old["apps"]["web"]["checks"] == checks && env["DNS_ZONE"].is_string() {
-        let zone = guessed_zone(env["DNS_NAME"].as_str().unwrap_or_default());
-        remove(old, "/apps/web", "checks");
-        remove_if_equal(old, "/handlers/dns/env", "DNS_ZONE", &zone.into());
-    }
-}
-
-/// The zone that version 0.3 guessed for a name: its last two labels, or three for a name such as `example.co.uk`.
-fn guessed_zone(name: &str) -> String {
-    let labels: Vec<&str> = name.split('.').collect();
-    let length = match labels[..] {
-        [.., "co" | "com" | "org" | "net" | "ac" | "gov" | "edu", country] if country.len() == 2 => 3,
-        _ => 2,
-    };
-    labels[labels.len().saturating_sub(length)..].join(".")
 }
 
 /// The servers in the file's `nodes`, with their addresses.

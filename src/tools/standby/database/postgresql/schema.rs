@@ -22,13 +22,13 @@ pub const DATABASE: &str = "DATABASE";
 pub struct Schema {
     /// The encoding of the rows.
     pub client_encoding: String,
-    /// The encoding of the database. `None` if version 0.9 has made the dump.
+    /// The encoding of the database. `None` in a dump of format 1.
     pub server_encoding: Option<String>,
     /// The entries of the schema, in an order in which they can be created.
     pub entries: Vec<Entry>,
     /// How each piece is loaded, by its name. The name of a table or a view is qualified, and quoted where necessary.
     pub fillings: BTreeMap<String, Filling>,
-    /// The roles that the database needs. `None` if version 0.9 has made the dump.
+    /// The roles that the database needs. `None` in a dump of format 1.
     pub roles: Option<Vec<Role>>,
     /// The checksum of the large objects. It is not that of their piece, which also has their owners and rights.
     pub large_objects: Option<String>,

@@ -4,8 +4,6 @@
 //! events that it has yet to send, and its log of those that were sent. The open outages are saved too, so that a
 //! restart does not report them as new.
 
-pub mod format1;
-
 use serde::Serialize;
 
 use super::inputs::config::Config;
@@ -21,14 +19,14 @@ objects! {
     /// The state of all handlers.
     #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct Saved {
-        pub(super) handlers: Vec<SavedHandler>,
+        pub(crate) handlers: Vec<SavedHandler>,
         /// The alarms of the open outages.
         #[serde(skip_serializing_if = "Vec::is_empty")]
-        pub(super) outages: Vec<SavedEvent>,
+        pub(crate) outages: Vec<SavedEvent>,
         /// `event` handlers with the setting `group` have their own list of outages. It is saved here if there are also
         /// `event` handlers without `group`, whose list is then in `outages`.
         #[serde(skip_serializing_if = "Option::is_none")]
-        pub(super) grouped_outages: Option<Vec<SavedEvent>>,
+        pub(crate) grouped_outages: Option<Vec<SavedEvent>>,
     }
 
     #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -74,7 +72,7 @@ objects! {
         pub running_since: Option<u64>,
         /// The events that are still to be sent.
         pub events: Vec<SavedEvent>,
-        /// Each node's last run. Versions 0.1 and 0.2 do not save this.
+        /// Each node's last run. An old state file lacks it.
         pub runs: Option<Record>,
         /// The log of sent alerts, with the last one about each subject.
         pub words: Vec<SavedAlert>,

@@ -7,10 +7,10 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
-use super::{Saved, SavedHandler, SavedJob, SavedQueue};
 use crate::delivery::inputs::saved_event::SavedEvent;
 use crate::delivery::inputs::tag::{Hash, Tag};
 use crate::delivery::records::record::{Record, RunEntry, hash};
+use crate::delivery::saved::{Saved, SavedHandler, SavedJob, SavedQueue};
 use crate::encoding::json::{self, objects};
 use crate::safety::addresses::{Address, sorted};
 
