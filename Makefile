@@ -15,7 +15,8 @@ supervision arm rss: \
 demo: ## show a DNS failover on three test servers (EMBEDDED=1: without BIND and nginx)
 	@scripts/dev/setup $(if $(filter-out 0,$(EMBEDDED)),embedded,demo)
 	@echo 'demo: compiling picored takes 1 to 2 minutes the first time, and the demo one more'
-	cargo build --profile demo --locked --no-default-features --bin picored
+	cargo build --profile demo --locked
+	@ln -sf picored target/demo/picored-dns
 	@scripts/dev/demo
 
 # `make test test-rest` runs both in one schedule, in which the simulator uses the time that the others wait.
@@ -34,7 +35,7 @@ help: ## print this list
 
 ##@ Build and install
 
-all: ## build picored, picored-https and picored-dns in target/release
+all: ## build picored in target/release
 	@scripts/dev/setup build
 	cargo build --release --locked
 

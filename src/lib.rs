@@ -37,7 +37,6 @@ pub mod daemon;
 // layer 13
 mod tools;
 // layer 14
-#[cfg(feature = "https")]
 pub mod https;
 // layer 15
 pub mod dns;

@@ -37,16 +37,7 @@ pub type Shipped = fn() -> &'static str;
 /// The parsers, as pointers for the daemon.
 pub const PARSERS: Parsers = Parsers { config: parsers::config, state: parsers::state };
 
-/// The children that the daemon starts most often: one for each run of a handler, and of a check that needs a process.
-pub enum Child {
-    /// Prepares the process, and executes the program in the arguments.
-    Trampoline(ArgsOs),
-    /// Makes one HTTPS request.
-    #[cfg(feature = "https")]
-    Https,
-}
-
-/// Any other short-lived process.
+/// A short-lived process other than the trampoline.
 pub enum Tool {
     /// An internal command with its arguments.
     Internal(Internal, ArgsOs),
@@ -89,17 +80,10 @@ pub enum Internal {
     Uninstall,
 }
 
-/// Runs a child, and returns its exit code.
+/// Runs the trampoline, which the daemon starts for each run of a handler, and of a check that needs a process.
 #[inline(never)]
-pub fn child(child: Child) -> u8 {
-    match child {
-        #[cfg(feature = "https")]
-        Child::Trampoline(args) => exec::run(args, Some(crate::https::serve)),
-        #[cfg(not(feature = "https"))]
-        Child::Trampoline(args) => exec::run(args, None),
-        #[cfg(feature = "https")]
-        Child::Https => crate::https::main(),
-    }
+pub fn child(args: ArgsOs) -> u8 {
+    exec::run(args, crate::https::serve)
 }
 
 mod parsers {

@@ -1,7 +1,6 @@
 //! Reads the command line, and starts the daemon, an operator's command or one of the daemon's workers.
 //!
-//! The same program can be installed under two more names. Called `picored-https`, it makes one HTTPS request. Called
-//! `picored-dns`, it is the handler for the DNS providers' APIs.
+//! Called by its second name, `picored-dns`, the program is the handler for the DNS providers.
 
 mod apart;
 mod arguments;
@@ -15,17 +14,13 @@ use std::process::ExitCode;
 use crate::daemon;
 use crate::driver::children::EXEC;
 use crate::driver::disk::files::DNS_PROGRAM;
-use apart::{Child, Internal, PARSERS, Shipped, Tool};
+use apart::{Internal, PARSERS, Shipped, Tool};
 
 /// Runs the program. `shipped` returns the files that are built into it, for `install` to write.
 pub fn main(shipped: Shipped) -> ExitCode {
     let mut args = std::env::args_os();
     let program = args.next().unwrap_or_default();
 
-    #[cfg(feature = "https")]
-    if is_called(&program, crate::check::https::PROGRAM) {
-        return apart::child(Child::Https).into();
-    }
     if is_called(&program, DNS_PROGRAM) {
         return apart::dns_handler().into();
     }
@@ -34,7 +29,7 @@ pub fn main(shipped: Shipped) -> ExitCode {
     let first = first.to_str().unwrap_or_default();
     // The first argument may be an internal command, such as `__exec`, which only picored and its scripts use.
     ExitCode::from(match (first, Internal::named(first)) {
-        (EXEC, _) => apart::child(Child::Trampoline(args)),
+        (EXEC, _) => apart::child(args),
         // The daemon, started in the background by `run --cron`.
         (daemon::DETACHED, _) => daemon::run_detached(&apart::path(args), PARSERS),
         (_, Some(command)) => apart::tool(Tool::Internal(command, args)),

@@ -143,7 +143,6 @@ fn the_example_is_parsed_as_written() {
     assert_eq!(
         programs,
         [
-            "picored-https",
             "/usr/local/lib/picored/disk-ok",
             "/etc/picored/handlers/nsupdate",
             "/etc/picored/handlers/mail",

@@ -28,10 +28,6 @@ pub fn read(
         report.warn(spot, "has no effect without a check");
         return None;
     }
-    if target.is_https() {
-        // Note that `picored-https` is needed, so that the driver tests that program later.
-        report.program(spot, https::PROGRAM);
-    }
     Some(target)
 }
 

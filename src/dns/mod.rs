@@ -37,7 +37,6 @@ pub fn main() -> u8 {
         return report.finish(run::run(profile, connect, &environment, &report));
     }
 
-    #[cfg(feature = "https")]
     if word == "post" {
         return http::post::main();
     }

@@ -1,5 +1,5 @@
 //! Makes one HTTPS request in a child process, because the daemon itself runs no TLS. `check/https/` has the input and
-//! the output. A daemon of version 0.7 or older starts this by the name `picored-https`.
+//! the output.
 //!
 //! The *request* comes on standard input, and the *reply* with the check's outcome goes to standard output. The *answer*
 //! is what the web server has sent. `connection.rs` talks to the server, `trust.rs` judges its certificate, and
@@ -18,11 +18,11 @@ mod refused;
 mod trust;
 mod trust_store;
 
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use crate::check::attempt::Outcome;
-use crate::check::https::{PROGRAM, Trusted, parse_request, reply};
+use crate::check::https::{Trusted, parse_request, reply};
 use crate::check::redirect;
 use crate::driver::os::exit;
 use crate::limits::CONFIG_FILE_MAX;
@@ -31,23 +31,6 @@ use advice::with_certificate_advice;
 use client_cert::ClientCert;
 use connection::{RequestEnd, TimeLimit, new_session, send_request};
 use trust::Trust;
-
-const USAGE: &str =
-    "picored runs this program for each check of the kind \"https\". To try a check, run `picored doctor`.";
-
-/// The entry point when this program is started as `picored-https`. Returns the exit code.
-pub fn main() -> u8 {
-    let (text, code) = match std::env::args_os().nth(1) {
-        None if !io::stdin().is_terminal() => return serve(),
-        Some(word) if word == "--version" => {
-            (format!("{PROGRAM} {}\n", env!("CARGO_PKG_VERSION")), exit::DONE)
-        }
-        Some(word) if word == "--help" => (format!("{USAGE}\n"), exit::DONE),
-        _ => (format!("{USAGE}\n"), exit::USAGE),
-    };
-    let _ = io::stdout().write_all(text.as_bytes());
-    code
-}
 
 /// Reads the request from standard input, makes it, and prints the reply. Returns the exit code.
 pub fn serve() -> u8 {

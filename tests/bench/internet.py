@@ -42,7 +42,6 @@ class Internet(sites.World):
         with contextlib.suppress(OSError):
             os.nice(-8)
             pathlib.Path("/proc/self/autogroup").write_text("-10")
-        shutil.copy(program.with_name(program.name.replace("picored", "picored-https")), folder / "picored-https")
         self.logs, self.ca = logs, str(folder / "ca.pem")
         self.refuse = services.install_handler("refuse", folder)
         self.mail = services.install_handler("mail", folder)

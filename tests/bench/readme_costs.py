@@ -86,7 +86,6 @@ class WanSerf(peers.Serf):
 def missing(picored: peers.Picored) -> list[str]:
     programs = ("nginx", "cron", "named", "nsupdate", "dig", "openssl", "curl", "nsenter")
     files = [BUNDLE, pathlib.Path(picored.program or "picored")]
-    files.append(files[1].with_name(files[1].name.replace("picored", "picored-https")))
     absent = [program for program in programs if not shutil.which(program, path=services.PATH)]
     return absent + [str(file) for file in files if not file.exists()]
 

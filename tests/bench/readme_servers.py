@@ -60,8 +60,7 @@ INSTALL = """
 mkdir -p "$0/release" "$0/root/usr/local/sbin"
 cp -a /etc "$0/root/"
 rm -rf "$0"/root/etc/picored* "$0"/root/etc/nginx/conf.d/* "$0"/root/etc/cron.d/*
-scripts/lib/stage "$0/release"
-scripts/lib/stage-programs "$0/release" "$1"
+scripts/lib/stage "$0/release" "$1"
 sh "$0/release/install" --destdir "$0/root"
 """
 BOOT = """
@@ -308,7 +307,7 @@ class Trio(Site):
 
 
 class TrioWithScript(Trio):
-    """The check is etc/checks/https instead of picored-https."""
+    """The check is etc/checks/https instead of picored's own."""
 
     def configuration(self) -> dict[str, Any]:
         config = super().configuration()

@@ -165,6 +165,7 @@ class World:
         self.folder, self.listener = folder, peers.Listener()
         # A copy, so that a build during the run changes nothing.
         self.program = str(shutil.copy(program, folder / "picored"))
+        (folder / "picored-dns").symlink_to("picored")
         self.handler = services.install_handler("nsupdate", folder)
         self.free = list(range(1, 255))
         self.starting = threading.Lock()

@@ -1,5 +1,5 @@
 //! Tests the scripts that ship in `etc/`: the handlers, the HTTPS check and the status page. It also tests
-//! `picored-https`, which needs the same kind of servers.
+//! the HTTPS check, which needs the same kind of servers.
 //!
 //! Most tests run with the system's `sh` and with BusyBox's shell and tools, as on Alpine. If a program is missing, the
 //! test is skipped, or fails in CI.

@@ -18,10 +18,9 @@ use crate::files::may_mount;
 use crate::mail::on_a_full_disk;
 use crate::outages::{LENGTHS, NOT_SECONDS, OUTAGE};
 use crate::support::{
-    Folder, Shell, called, executable, fail_at, failing, free_port, run, shells, skip, soon, which,
+    Folder, Shell, called, executable, fail_at, failing, free_port, picored_dns, run, shells, skip, soon,
+    which,
 };
-
-const POST_PROGRAM: &str = env!("CARGO_BIN_EXE_picored-dns");
 
 /// Names that a peer could have. Each must arrive unchanged, except that invalid UTF-8 becomes U+FFFD.
 const HOSTILE: [(&[u8], &str); 12] = [
@@ -514,7 +513,7 @@ fn secrets_are_sent_but_neither_in_arguments_nor_in_messages() {
         let tools = Folder::public();
         let log = tools.path.join("arguments");
         let has_curl = run(shell.command().args(["-c", "command -v curl"])).0 == 0;
-        let real = if has_curl { which("curl").expect("curl") } else { POST_PROGRAM.into() };
+        let real = if has_curl { which("curl").expect("curl") } else { picored_dns().into() };
         let wrapper = tools.path.join(real.file_name().expect("a name"));
         let script = format!(
             "#!/bin/sh\nprintf '%s\\n' \"$@\" >>'{}'\nexec '{}' \"$@\"\n",
@@ -788,11 +787,9 @@ pub fn with_hook(test: impl Fn(&Hook, &Shell)) {
 
 /// Like [`with_hook`], but picored sends the requests.
 fn without_curl(test: impl Fn(&Hook, &Shell)) {
-    if cfg!(feature = "https") {
-        for shell in shells() {
-            println!("{} without curl", shell.name);
-            test(&Hook::start(), &shell.bare());
-        }
+    for shell in shells() {
+        println!("{} without curl", shell.name);
+        test(&Hook::start(), &shell.bare());
     }
 }
 
@@ -826,7 +823,7 @@ impl Hook {
 
     pub fn handler(&self, shell: &Shell, path: &str, template: &str) -> Command {
         let mut command = shell.handler("webhook");
-        command.env("PICORED_POST_PROGRAM", POST_PROGRAM);
+        command.env("PICORED_POST_PROGRAM", picored_dns());
         command.env("WEBHOOK_URL", format!("http://127.0.0.1:{}/{path}", self.port));
         command.env("WEBHOOK_TEMPLATE", template).env("WEBHOOK_TIMEOUT", "5");
         command.env("PICORED_MODE", "event").env("PICORED_EVENT", "app-down").env("PICORED_APP", "web");

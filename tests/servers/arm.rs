@@ -20,18 +20,16 @@ const FRA1: &str = ADDRESSES[2];
 
 #[test]
 #[ignore = "make arm"]
-fn all_programs_are_static_and_fit_pages_of_up_to_64_kib() {
+fn the_program_is_static_and_fits_pages_of_up_to_64_kib() {
     const EM_AARCH64: usize = 183;
 
-    for file in bare::all_programs(&program()) {
-        let bytes = fs::read(&file).expect("it is built");
+    let bytes = fs::read(program()).expect("it is built");
 
-        assert_eq!(number(&bytes, 18, 2), EM_AARCH64);
-        bare::assert_static_pie(&bytes);
-        bare::assert_no_local_path(&bytes);
-        for page_kib in [4, 16, 64] {
-            assert_loadable(&bytes, page_kib * 1024);
-        }
+    assert_eq!(number(&bytes, 18, 2), EM_AARCH64);
+    bare::assert_static_pie(&bytes);
+    bare::assert_no_local_path(&bytes);
+    for page_kib in [4, 16, 64] {
+        assert_loadable(&bytes, page_kib * 1024);
     }
 }
 
@@ -54,7 +52,7 @@ fn one_deploy_installs_both_kinds_and_an_arm_node_runs_the_failovers() {
     deploy(desk, "");
     assert_eq!(dns(desk), ADDRESSES);
     for (server, arch) in [(fra1, "aarch64"), (nyc1, "aarch64"), (par1, "x86_64")] {
-        for name in ["picored", "picored-https", "picored-dns"] {
+        for name in ["picored", "picored-dns"] {
             let built = desk.run(&format!("sha256sum </srv/picored/target/static/{name}-{arch}"));
             assert_eq!(server.run(&format!("sha256sum </usr/local/bin/{name}")), built, "{}", server.name);
         }
@@ -67,7 +65,7 @@ fn one_deploy_installs_both_kinds_and_an_arm_node_runs_the_failovers() {
 
     // From here on, only an ARM node can change DNS.
     wait_for("par1 to know an ARM node as the runner", || runner(par1).filter(|name| name != "par1"));
-    par1.run("mount --bind /bin/false $(command -v nsupdate)");
+    par1.run("mount --bind /bin/false /etc/picored/handlers/nsupdate");
 
     // nginx still answers, so only the TLS code for ARM can notice this.
     nyc1.run(SELF_SIGNED);
@@ -99,7 +97,7 @@ fn the_package_and_the_archive_install_the_arm_programs() {
         server.run("cd /packages && sha256sum -c SHA256SUMS-aarch64");
         server.run(install);
 
-        for program in ["picored", "picored-https", "picored-dns"] {
+        for program in ["picored", "picored-dns"] {
             server
                 .run(&format!("cmp /built/{program}-aarch64 {prefix}/bin/{program} && {program} --version"));
         }

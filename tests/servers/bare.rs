@@ -21,37 +21,12 @@ pub fn program() -> Option<PathBuf> {
     Some(program)
 }
 
-/// The picored-https or picored-dns that was built with this daemon.
-pub fn beside(program: &Path, helper: &str) -> PathBuf {
-    let name = program.file_name().expect("a file").to_string_lossy();
-    program.with_file_name(name.replacen("picored", helper, 1))
-}
-
-/// The daemon, picored-https and picored-dns.
-pub fn all_programs(program: &Path) -> [PathBuf; 3] {
-    [program.into(), beside(program, "picored-https"), beside(program, "picored-dns")]
-}
-
 #[test]
-fn all_programs_are_static_and_name_no_path_of_the_machine_they_were_built_on() {
+fn the_program_is_static_and_names_no_path_of_the_machine_it_was_built_on() {
     let Some(program) = program() else { return };
-    for file in all_programs(&program) {
-        let bytes = fs::read(&file).expect("it is there");
-        assert_static_pie(&bytes);
-        assert_no_local_path(&bytes);
-    }
-}
-
-#[test]
-fn the_other_programs_are_names_of_the_same_file() {
-    let Some(program) = program() else { return };
-    for helper in ["picored-https", "picored-dns"] {
-        let file = beside(&program, helper);
-        assert_eq!(support::inode(&file), support::inode(&program));
-
-        let (_, said) = support::run(Command::new(file).arg("--version"));
-        assert_eq!(said, format!("{helper} {}\n", env!("CARGO_PKG_VERSION")));
-    }
+    let bytes = fs::read(&program).expect("it is there");
+    assert_static_pie(&bytes);
+    assert_no_local_path(&bytes);
 }
 
 /// TLS, the parsers, the commands, the DNS providers and the shipped files are in the five segments of code that follow

@@ -27,13 +27,11 @@ fn net(names: &[&str]) -> Option<Net> {
     Some(net)
 }
 
-/// Two daemons, of which the second is an upgrade of the first, and the two other programs beside them.
+/// Two daemons, of which the second is an upgrade of the first.
 fn furnish(desk: &Machine) {
     desk.show(Path::new(env!("CARGO_MANIFEST_DIR")), HOME);
     let program = Path::new(env!("CARGO_BIN_EXE_picored"));
     desk.show(program, "/srv/program");
-    desk.show(&program.with_file_name("picored-https"), "/usr/local/picored-https");
-    desk.show(&program.with_file_name("picored-dns"), "/usr/local/picored-dns");
     desk.run(
         "cp /srv/program /usr/local/first && cp /srv/program /usr/local/second && echo >>/usr/local/second",
     );
@@ -102,12 +100,11 @@ fn make_install_gives_the_same_files_with_and_without_destdir() {
     let server = net.at("n1");
     server
         .run("mkdir -p /srv/source/target/release && ln -s /srv/program /srv/source/target/release/picored");
-    server.run("ln -s /usr/local/picored-https /usr/local/picored-dns /srv/source/target/release");
     server.write(
         "/srv/source/etc/docs/sample.md",
         "[a](etc/docs/dns.md#x) [b](../../README.md) [c](../picored.json) [d](https://example.org/tests/d.md)\n\
          [two\nlines](../../tests/README.md) [e](tests/FIGURES.md#x) [f](../handlers/mail)\n\
-         PATH=/usr/local/bin:/bin /usr/local/bin/picored-mine /usr/local/bin/picored-https /usr/local/bin/picored\n\
+         PATH=/usr/local/bin:/bin /usr/local/bin/picored-mine /usr/local/bin/picored\n\
          /usr/local/bin/picored-dns\n",
     );
     server.run("chown -R nobody /srv/source");
@@ -118,52 +115,17 @@ fn make_install_gives_the_same_files_with_and_without_destdir() {
     assert_eq!(
         server.run("cat /opt/share/doc/picored/sample.md"),
         "[a](dns.md#x) [b](README.md) [c](picored.json) [d](https://example.org/tests/d.md)\n\
-         two\nlines e f\nPATH=/usr/local/bin:/bin /usr/local/bin/picored-mine /opt/bin/picored-https /opt/bin/picored\n\
+         two\nlines e f\nPATH=/usr/local/bin:/bin /usr/local/bin/picored-mine /opt/bin/picored\n\
          /opt/bin/picored-dns\n"
     );
     assert_documentation(server, "/opt");
-    for helper in ["picored-https", "picored-dns"] {
-        server.run(&format!("cmp /usr/local/{helper} /opt/bin/{helper} && /opt/bin/{helper} --version"));
-    }
+    server.run("cmp /opt/bin/picored /opt/bin/picored-dns && /opt/bin/picored-dns --version");
     server.run(
         "nft add table inet own && PICORED_MODE=fence PICORED_LAPSE=99 /etc/picored/handlers/refuse 443",
     );
     server.run("sh /srv/source/scripts/lib/uninstall-here");
     assert_eq!(server.run("nft list tables").trim(), "table inet own");
     assert_eq!(server.run("find /opt -type f -o -name picored"), "");
-}
-
-#[test]
-fn install_handlers_completes_a_program_from_cargo() {
-    let Some(net) = server_with_sources() else { return };
-    let server = net.at("n1");
-    server.run("mv /usr/local/first /usr/local/bin/picored; umask 077; picored init >/root/first.json");
-    server.run("cp /usr/local/picored-https /usr/local/picored-dns /usr/local/bin");
-    let check = "picored -c /root/first.json check-config";
-    let (code, said) = server.code(check);
-    assert!(code == 78 && said.contains("run scripts/install-handlers"), "{said}");
-    server.run("grep -q 'run scripts/install-handlers' /root/first.json");
-    let (code, said) = server.code("setpriv --reuid=nobody /srv/source/scripts/install-handlers");
-    assert!(code == 1 && said.contains("must be root"), "{said}");
-    // This copy of the sources is read-only.
-    server.run(&format!("cd /var && {HOME}/scripts/install-handlers && {check}"));
-    assert_eq!(server.run("find /etc/cron.d /usr/local/share -name '*picored*'"), "");
-    assert_eq!(server.run("find /etc/picored -name '*.md'"), "", "a page would be taken for a handler");
-
-    server.run("echo '# mine' >>/etc/picored/handlers/hosts");
-    server.run("cd /srv/source/etc && echo '# new' | tee -a handlers/hosts checks/https");
-    server.run("/srv/source/scripts/install-handlers");
-    let ends = server.run("cd /etc/picored && tail -qn 1 handlers/hosts handlers/hosts.new checks/https");
-    assert_eq!(ends, "# mine\n# new\n# new\n");
-
-    configure(server);
-    server.run("picored run --cron");
-    let uninstall = "sh /srv/source/scripts/lib/uninstall-here";
-    assert!(!server.try_run(uninstall), "a running daemon keeps its handlers");
-    server.run("test -x /etc/picored/checks/https && picored stop");
-    wait_for("the daemon to exit", || server.daemon().is_empty().then_some(()));
-    server.run(uninstall);
-    assert_eq!(server.run("find /etc/picored -type f"), "/etc/picored/handlers/hosts\n");
 }
 
 #[test]
@@ -333,25 +295,15 @@ fn an_upgrade_that_cannot_run_changes_nothing() {
 }
 
 #[test]
-fn one_file_replaces_three_programs_and_answers_to_their_names() {
+fn picored_dns_stays_a_link_to_the_program() {
     let Some(net) = net(&["n1"]) else { return };
     let (desk, server) = (net.at("desk"), net.at("n1"));
-    let files = || server.run("stat -c %i /usr/local/bin/* | sort -u").lines().count();
-    assert_eq!(install(desk, "n1").0, 0);
-    assert_eq!(files(), 3);
-
-    desk.run(&format!("cd {HOME}; install -D /usr/local/second /usr/local/alone/picored"));
-    desk.run(&format!("cd {HOME}; scripts/install --program /usr/local/alone/picored n1"));
-    assert_eq!(files(), 1);
-    for name in ["picored", "picored-https", "picored-dns"] {
-        assert!(server.run(&format!("{name} --version")).starts_with(&format!("{name} ")));
+    for program in ["first", "first", "second"] {
+        desk.run(&format!("cd {HOME}; scripts/install --program /usr/local/{program} n1"));
+        server.run("cd /usr/local/bin; test picored -ef picored-dns");
+        assert_eq!(server.run("ls /usr/local/bin"), "picored\npicored-dns\n");
     }
-
-    assert_eq!(install(desk, "n1").0, 0);
-    assert_eq!(files(), 3);
-    desk.run(&format!(
-        "cd {HOME}; scripts/install --program /usr/local/alone/picored n1; scripts/uninstall n1"
-    ));
+    desk.run(&format!("cd {HOME}; scripts/uninstall n1"));
     assert_eq!(server.run("ls /usr/local/bin"), "");
 }
 

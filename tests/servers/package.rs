@@ -13,7 +13,6 @@ use crate::support::Folder;
 
 const DPKG: [&str; 10] =
     ["dpkg", "dpkg-deb", "dpkg-split", "dpkg-query", "tar", "gzip", "busybox", "ip", "nsenter", "git"];
-const HELPERS: [&str; 2] = ["picored-https", "picored-dns"];
 const CONFIG: &str = r#"{ "bind": "192.0.2.11:7946", "keys": ["AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="],
     "profile": "local", "log": { "file": "/var/log/picored.log" } }"#;
 
@@ -50,11 +49,6 @@ fn the_package_installs_upgrades_and_uninstalls() {
     let mut upgraded = fs::OpenOptions::new().append(true).open(&next).expect("own folder");
     upgraded.write_all(b"\n").expect("own folder");
     drop(upgraded);
-    for helper in HELPERS {
-        let mut next_helper = fs::read(bare::beside(&program(), helper)).expect("it is built");
-        next_helper.push(b'\n');
-        fs::write(folder.path.join(helper), next_helper).expect("own folder");
-    }
     dist(&first, &program(), 1, "022");
     dist(&second, &next, 2, "077");
     at.show(&folder.path, "/packages");
@@ -125,9 +119,6 @@ fn the_archive_installs_itself_and_is_the_same_each_time() {
     at.run("mkdir -p /srv && cd /srv && tar -xzf /packages/picored-1.0.1-linux-x86_64.tar.gz");
     let home = "/srv/picored-1.0.1-linux-x86_64";
     at.run(&format!("cd {home} && sha256sum -c SHA256SUMS"));
-    for helper in HELPERS {
-        at.run(&format!("grep -q ' {helper}$' {home}/SHA256SUMS"));
-    }
     at.run(&format!("{home}/install"));
     assert_helpers(at, "/usr/local");
     assert_documentation(at, "/usr/local");
@@ -142,11 +133,9 @@ fn the_archive_installs_itself_and_is_the_same_each_time() {
     assert_eq!(at.run("find /usr/local -type f -o -name picored"), "");
 }
 
-/// Checks that both programs run, and that a handler gets as far as picored-dns's check of its settings.
+/// Checks that picored-dns runs, and that a handler gets as far as picored-dns's check of its settings.
 fn assert_helpers(at: &Machine, prefix: &str) {
-    for helper in HELPERS {
-        assert!(at.run(&format!("{prefix}/bin/{helper} --version")).starts_with(&format!("{helper} ")));
-    }
+    assert!(at.run(&format!("{prefix}/bin/picored-dns --version")).starts_with("picored-dns "));
 
     let (code, said) = at.code("DNS_NAME=www.example.test /etc/picored/handlers/powerdns");
     assert!(code == 78 && said.contains("POWERDNS_API_KEY"), "{said}");

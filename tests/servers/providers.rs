@@ -257,7 +257,7 @@ fn with_programs(needed: &[&str]) -> Option<Net> {
     let server = net.at("n1");
     server.show(Path::new(env!("CARGO_MANIFEST_DIR")), "/srv/picored");
     server.show(Path::new(env!("CARGO_BIN_EXE_picored")), "/srv/build/picored");
-    server.show(Path::new(env!("CARGO_BIN_EXE_picored-dns")), "/srv/build/picored-dns");
+    server.show(Path::new(env!("CARGO_BIN_EXE_picored")), "/srv/build/picored-dns");
     server.run("install -D -t /usr/local/bin /srv/build/* && install -D -t /etc/picored/handlers /srv/picored/etc/handlers/*");
     Some(net)
 }

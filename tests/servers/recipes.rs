@@ -332,11 +332,10 @@ impl Cluster {
         set_up_nginx(services, "DNS:monitor.example.net,DNS:ca.example.net");
         let certificate = services.run("cat /etc/nginx/site.pem");
 
-        let https = program.with_file_name(format!("picored-https-{}", std::env::consts::ARCH));
         for (name, _) in SERVERS {
             let server = net.at(name);
             server.show(&program, "/usr/local/bin/picored");
-            server.show(&https, "/usr/local/bin/picored-https");
+            server.show(&program, "/usr/local/bin/picored-dns");
             server.show(&Path::new(env!("CARGO_MANIFEST_DIR")).join("etc"), "/srv/etc");
             server.write("/etc/picored/dns.env", &format!("DNS_TSIG=hmac-sha256:picored:{secret}\n"));
             server.write("/usr/local/sbin/sendmail", "#!/bin/sh\nexec cat >>/var/mail/root\n");

@@ -232,7 +232,7 @@ fn a_package_is_kept(operator: &Operator) {
     );
     fra1.run(
         "set -e; cp /usr/local/bin/picored /srv/built; picored stop; picored uninstall --yes --purge
-         cd /srv/picored; mkdir /release; scripts/lib/stage /release; scripts/lib/stage-programs /release /srv/built
+         cd /srv/picored; mkdir /release; scripts/lib/stage /release /srv/built
          /release/install --destdir /package; chmod 755 /package/DEBIAN; dpkg-deb -Znone -b /package /package.deb
          mkdir -p /var/lib/dpkg/info /var/lib/dpkg/updates; : >/var/lib/dpkg/status; dpkg -i /package.deb",
     );

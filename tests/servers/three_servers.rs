@@ -129,14 +129,14 @@ fn the_page_leads_to_a_failover_and_each_mistake_is_told_before_dns_is_touched()
     }
 }
 
-/// A folder `target` in which the programs of this build stand in for the static ones.
+/// A folder `target` in which this build stands in for the static one.
 fn target_with_the_test_build() -> Folder {
     let target = Folder::new();
     fs::create_dir(target.file("static")).expect("own folder");
-    for program in bare::all_programs(Path::new(support::picored())) {
-        let name = program.file_name().expect("a file").display();
-        support::install(&program, &target.file(&format!("static/{name}-{}", std::env::consts::ARCH)));
-    }
+    support::install(
+        Path::new(support::picored()),
+        &target.file(&format!("static/picored-{}", std::env::consts::ARCH)),
+    );
     target
 }
 

@@ -233,9 +233,23 @@ pub fn signal(pid: u32, which: Signal) {
 /// The program of this build, or the one that `PICORED_PROGRAM` names: the static one, where its memory matters.
 pub fn picored() -> &'static str {
     static PROGRAM: LazyLock<String> = LazyLock::new(|| {
+        picored_dns();
         std::env::var("PICORED_PROGRAM").unwrap_or_else(|_| env!("CARGO_BIN_EXE_picored").into())
     });
     &PROGRAM
+}
+
+/// The link `picored-dns` beside the program that cargo has built, as the installer makes it.
+pub fn picored_dns() -> &'static str {
+    static LINK: LazyLock<&str> = LazyLock::new(|| {
+        let link = concat!(env!("CARGO_BIN_EXE_picored"), "-dns");
+        let own = format!("{link}.{}", std::process::id());
+        let made = std::os::unix::fs::symlink("picored", &own).and_then(|()| std::fs::rename(&own, link));
+        // A test that has given up root finds the link that its parent has made.
+        assert!(std::path::Path::new(link).is_symlink(), "{link}: {made:?}");
+        link
+    });
+    &LINK
 }
 
 /// Waits until all handlers are idle and all nodes agree on the tags. A node can then be killed without leaving a run

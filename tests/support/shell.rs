@@ -36,7 +36,7 @@ impl Shell {
     pub fn command(&self) -> Command {
         let mut command = Command::new(self.argv[0]);
         command.args(&self.argv[1..]).env_clear().env("PATH", self.path()).env("LANG", "C").env("HOME", "/");
-        command.env("PICORED_DNS_PROGRAM", env!("CARGO_BIN_EXE_picored-dns"));
+        command.env("PICORED_DNS_PROGRAM", super::picored_dns());
         command.stdin(Stdio::null()).current_dir("/");
         command
     }

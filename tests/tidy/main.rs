@@ -33,7 +33,7 @@ const FORBIDDEN: [&str; 15] = [
     "getrandom",
 ];
 /// The modules that may use the operating system.
-const IO_MODULES: [&str; 8] = ["driver", "daemon", "tools", "cli", "main", "bin", "https", "dns"];
+const IO_MODULES: [&str; 7] = ["driver", "daemon", "tools", "cli", "main", "https", "dns"];
 const LINES_MAX: usize = 700;
 
 /// Module → number of its layer.

@@ -18,7 +18,6 @@ from . import ROOT, Failure
 
 # The operator's archive has a finished folder for each architecture instead (scripts/dev/dist-deploy).
 HAS_SOURCES = (ROOT / "scripts/lib/stage").exists()
-PROGRAM_NAMES = ("picored", "picored-https", "picored-dns")
 
 
 @dataclass
@@ -83,9 +82,8 @@ def pack(program: pathlib.Path) -> Archive:
         return archive_of(files_in(program.parent))
 
     with tempfile.TemporaryDirectory() as folder:
-        for command in ["scripts/lib/stage", folder], ["scripts/lib/stage-programs", folder, str(program)]:
-            if subprocess.run(command, cwd=ROOT).returncode:
-                raise Failure(f"cannot collect the files in {folder}")
+        if subprocess.run(["scripts/lib/stage", folder, str(program)], cwd=ROOT).returncode:
+            raise Failure(f"cannot collect the files in {folder}")
         return archive_of(files_in(pathlib.Path(folder)))
 
 
@@ -98,13 +96,13 @@ def files_in(folder: pathlib.Path) -> dict[str, pathlib.Path]:
 def archive_of(files: dict[str, pathlib.Path]) -> Archive:
     """Packs the files. The same files give the same bytes, so the digest tells whether a server has them."""
     buffer = io.BytesIO()
-    programs: dict[bytes, str] = {}
     with tarfile.open(fileobj=buffer, mode="w") as tar:
         for name, file in files.items():
             content, info = file.read_bytes(), tarfile.TarInfo(name)
             info.size, info.mode = len(content), 0o755 if file.stat().st_mode & 0o100 else 0o644
-            # The program's other names become hard links.
-            if name in PROGRAM_NAMES and programs.setdefault(content, name) != name:
-                info.type, info.linkname, info.size = tarfile.LNKTYPE, programs[content], 0
             tar.addfile(info, io.BytesIO(content))
+        # The tests before the installation run the DNS handlers.
+        link = tarfile.TarInfo("picored-dns")
+        link.type, link.linkname, link.mode = tarfile.LNKTYPE, "picored", 0o755
+        tar.addfile(link)
     return Archive(buffer.getvalue(), hashlib.sha256(buffer.getvalue()).hexdigest(), list(files))

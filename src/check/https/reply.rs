@@ -22,10 +22,9 @@ pub(super) const WORDS: [(&str, MakeOutcome); 6] = [
     ("untried", Outcome::NoResources),
 ];
 
-/// An extra line that turns `fail` into [`Outcome::Closed`]. That outcome has no first word of its own, because an
-/// older daemon would take a reply with an unknown first word for a crash of the child.
+/// An extra line that turns `fail` into [`Outcome::Closed`].
 const CLOSED: &str = "closed 1";
-/// A line that turns `wrong` into [`Outcome::Mismatch`]. An older daemon ignores it.
+/// A line that turns `wrong` into [`Outcome::Mismatch`].
 const MISMATCH: &str = "mismatch 1";
 
 /// Encodes the child's reply. `trusted` is the hash of a chain that was verified for the first time.

@@ -29,11 +29,7 @@ pub fn read(
 
     match kind {
         CheckKind::Http => web_check::http(report, section, server),
-        CheckKind::Https => {
-            // An HTTPS check needs the program `picored-https`. Note it, so that the driver tests it later.
-            report.program(section.spot(&check::HTTPS)?, https::PROGRAM);
-            web_check::https(report, section, server)
-        }
+        CheckKind::Https => web_check::https(report, section, server),
         CheckKind::Tcp => tcp(report, section, server),
         CheckKind::Unix => section.get(&check::UNIX, report).map(|path| Target::Unix(path.into())),
         CheckKind::Exec => exec(report, section, server),

@@ -1,19 +1,14 @@
 //! The HTTP client of `picored-dns`.
 //!
 //! A request is normally sent from this process (`direct.rs`), which keeps the connection for the next one. The program
-//! curl is used instead in a build without TLS, and for a server whose certificate or cipher the TLS library rustls
+//! curl is used instead for a server whose certificate or cipher the TLS library rustls
 //! does not accept.
 
 mod curl;
-#[cfg(feature = "https")]
 mod direct;
-#[cfg(feature = "https")]
 mod eyeballs;
-#[cfg(feature = "https")]
 pub mod post;
-#[cfg(feature = "https")]
 mod proxy;
-#[cfg(feature = "https")]
 mod trust;
 
 use core::time::Duration;
@@ -26,7 +21,6 @@ pub const REPLY_MAX: usize = 4 << 20;
 pub struct HttpClient<'a> {
     /// The base URL, to which each request's path is appended.
     url: &'a str,
-    #[cfg(feature = "https")]
     direct: direct::Direct<'a>,
 }
 
@@ -70,17 +64,10 @@ pub enum HttpFault {
 }
 
 impl<'a> HttpClient<'a> {
-    #[cfg(feature = "https")]
     pub fn new(url: &'a str, environment: &'a Environment) -> Self {
         Self { url, direct: direct::Direct::new(url, environment) }
     }
 
-    #[cfg(not(feature = "https"))]
-    pub fn new(url: &'a str, _: &Environment) -> Self {
-        Self { url }
-    }
-
-    #[cfg(feature = "https")]
     pub fn send(&self, request: &HttpRequest<'_>) -> Result<HttpReply, HttpFault> {
         match self.direct.send(request) {
             Ok(reply) => Ok(reply),
@@ -88,12 +75,6 @@ impl<'a> HttpClient<'a> {
             // TLS failed before the request was sent, so curl can try without sending it twice.
             Err(direct::SendFailure::Tls(fault)) => curl::send(self.url, request).unwrap_or(Err(fault)),
         }
-    }
-
-    #[cfg(not(feature = "https"))]
-    pub fn send(&self, request: &HttpRequest<'_>) -> Result<HttpReply, HttpFault> {
-        let missing = "curl is not installed, and this build has no TLS of its own (apt-get install curl ca-certificates)";
-        curl::send(self.url, request).unwrap_or(Err(HttpFault::Setting(missing.into())))
     }
 }
 

@@ -31,7 +31,6 @@ impl SshKey {
     /// Derives one SSH key from each gossip key. The first is used to log in. The others are only accepted, which keeps
     /// the copy working while the operator replaces the gossip key.
     pub fn all(config: &Config) -> Result<Vec<Self>, String> {
-        crypto::require()?;
         let keys = &config.agent.membership.keys.keys;
         if keys.is_empty() {
             return Err("\"copy\" needs a gossip key; add one from `picored keygen` to \"keys\"".into());

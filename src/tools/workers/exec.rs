@@ -1,8 +1,7 @@
 //! `picored __exec [--check] [--user NAME] -- PROGRAM [ARGUMENT…]` is the trampoline. It does the setup that other
 //! daemons do between fork and exec, and then executes the program.
 //!
-//! If the program is `picored-https` and this build has TLS, the trampoline makes the HTTPS request itself, and
-//! executes nothing.
+//! If the program is `picored-https`, the trampoline makes an HTTPS request itself, and executes nothing.
 //!
 //! All descriptors that picored opens are close-on-exec. Inherited ones, such as a shell's `3>file`, reach the child,
 //! because safe Rust cannot close them.
@@ -30,16 +29,14 @@ use crate::tools::host::users::switch_user;
 /// A function that reads an HTTPS request from standard input, makes it, and returns the exit code.
 pub type Https = fn() -> u8;
 
-/// Runs [`EXEC`]. Returns an exit code only if no program was executed. `https` is `None` in a build without TLS.
-pub fn run(args: impl Iterator<Item = OsString>, https: Option<Https>) -> u8 {
+/// Runs [`EXEC`]. Returns an exit code only if no program was executed.
+pub fn run(args: impl Iterator<Item = OsString>, make_request: Https) -> u8 {
     let request = match parse(args).and_then(|request| detach().map(|()| request)) {
         Ok(request) => request,
         Err(failure) => return fail(failure.code, &failure.text),
     };
 
-    if let Some(make_request) = https
-        && request.argv.first().is_some_and(|name| name == https::PROGRAM)
-    {
+    if request.argv.first().is_some_and(|name| name == https::PROGRAM) {
         end_with_the_daemon();
         return make_request();
     }
@@ -109,12 +106,7 @@ fn prepare(request: &ExecRequest) -> Result<(PathBuf, Command), Failure> {
     };
     reset_signals();
 
-    let program = if name == https::PROGRAM {
-        // A companion is another of picored's programs, which is looked for beside this one first.
-        files::companion(https::PROGRAM).map_err(|text| Failure { code: NOT_FOUND, text })?
-    } else {
-        find(Path::new(name))
-    };
+    let program = find(Path::new(name));
     // Root runs no program that another user could change.
     if getuid().is_root() && program.exists() {
         files::check_program(&program).map_err(cannot_run)?;
@@ -136,7 +128,7 @@ fn prepare(request: &ExecRequest) -> Result<(PathBuf, Command), Failure> {
 /// Tells the `handler` in its environment where `picored-dns` is, because the children's PATH need not have this
 /// program's folder. It fails if that program is unsafe to run, and the handler's script is known to start it.
 fn name_dns_program(command: &mut Command, handler: &Path) -> Result<(), Failure> {
-    let Ok(dns_program) = files::companion(files::DNS_PROGRAM) else { return Ok(()) };
+    let Ok(dns_program) = files::dns_program() else { return Ok(()) };
     match files::check_program(&dns_program) {
         // The second variable is for the scripts that can also do without the program.
         Ok(()) => command.env(DNS_PROGRAM_VARIABLE, &dns_program).env(POST_PROGRAM_VARIABLE, &dns_program),

@@ -110,7 +110,7 @@ fn no_setting_is_interpreted_by_the_shell() {
 
 #[test]
 fn the_program_is_found_in_path_and_a_missing_one_is_reported() {
-    let folder = Path::new(env!("CARGO_BIN_EXE_picored-dns")).parent().expect("a folder").display();
+    let folder = Path::new(crate::support::picored_dns()).parent().expect("a folder").display();
     for shell in shells() {
         for (handler, secret, _) in HANDLERS {
             let run = || Run::new(&shell, handler, "192.0.2.1").env("PICORED_DNS_PROGRAM", "/gone");

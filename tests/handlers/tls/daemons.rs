@@ -153,7 +153,7 @@ fn behind_nat_a_check_of_the_own_address_uses_localhost() {
     wait_for("a pass", SOON, || node.tag("n1", "a.web") == "up");
 }
 
-/// The program alone in a folder, without its name picored-https.
+/// The program alone in a folder.
 struct Programs(Folder);
 
 impl Programs {

@@ -1,4 +1,4 @@
-//! `picored-https` against real nginx, Caddy and HAProxy.
+//! The HTTPS check against real nginx, Caddy and HAProxy.
 
 mod daemons;
 mod forms;
@@ -31,7 +31,8 @@ fn reply_with(settings: &Value, trusted: &mut Trusted) -> String {
     let config = Config::parse(&text, "fra1", Ok(()), &mut |_| Err("no file".into())).expect("a valid file");
     let check = &config.agent.apps[0].check.checks[0];
     let Target::Http(target) = &check.target else { panic!("{text}") };
-    let mut program = Command::new(env!("CARGO_BIN_EXE_picored-https"));
+    let mut program = Command::new(env!("CARGO_BIN_EXE_picored"));
+    program.args(["__exec", "--", https::PROGRAM]);
     let mut child = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it was built");
     let request =
         https::request(target, target.tls.as_ref().expect("an https check"), check.timeout, trusted);

@@ -26,7 +26,7 @@ fn the_program_brings_the_same_files_as_the_sources() {
     server.run(&format!("mount -t tmpfs -o noexec tmp /tmp; umask 077; {INSTALL}"));
 
     server.run(
-        "set -e; cd /srv/picored; mkdir /release; scripts/lib/stage /release; scripts/lib/stage-programs /release ~/picored
+        "set -e; cd /srv/picored; mkdir /release; scripts/lib/stage /release ~/picored
          /release/install --destdir /expected; cd /expected
          for path in usr/local/bin usr/local/share etc/cron.d/picored etc/picored/handlers etc/picored/checks; do
              diff -r $path /$path

@@ -6,7 +6,7 @@ import subprocess
 
 RUNS = 20
 SHORT = pathlib.Path("/var/www/wp-content/short.html")
-PROGRAM = "/usr/local/bin/picored-https"
+COMMAND = ["/usr/local/bin/picored", "__exec", "--", "picored-https"]
 
 
 def checks_ms():
@@ -20,7 +20,7 @@ def php_ms():
 
 
 def check(request, *wrapper):
-    return subprocess.run([*wrapper, PROGRAM], input=request, capture_output=True, text=True, check=True)
+    return subprocess.run([*wrapper, *COMMAND], input=request, capture_output=True, text=True, check=True)
 
 
 SHORT.write_text("x" * 20_000 + "</html>")

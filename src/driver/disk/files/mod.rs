@@ -7,9 +7,9 @@
 //! | `reading` | Reads one file, with a limit on its size. |
 //! | `programs` | Whether a handler or check can be run, and whether root may run it. |
 //! | `scripts` | Which other files a shell script uses. |
-//! | `companions` | Finds `picored-https` and `picored-dns`. |
+//! | `dns_program` | Finds `picored-dns`. |
 
-mod companions;
+mod dns_program;
 mod load_error;
 mod loading;
 mod own_address;
@@ -17,12 +17,12 @@ mod programs;
 mod reading;
 mod scripts;
 
-pub use companions::{DNS_PROGRAM, PATH, companion, needs_companion, starts_dns_program};
+pub use dns_program::{DNS_PROGRAM, PATH, dns_program, starts_dns_program};
 pub use load_error::{LoadError, LoadErrorKind};
 pub use loading::{load, load_from};
 pub(crate) use loading::{load_parts, load_parts_from, load_staged};
 pub use own_address::{current_address, look_up_host};
-pub use programs::{INSTALL_HANDLERS, check_program, check_program_folder};
+pub use programs::{check_program, check_program_folder};
 pub use reading::{head_of, host_name, read_bounded, read_config, read_secret, reason};
 pub use scripts::words_of;
 

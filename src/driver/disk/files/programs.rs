@@ -9,18 +9,14 @@ use std::path::Path;
 
 use rustix::fs::Access;
 
-use super::companions::{DNS_PROGRAM, HAS_TLS, companion, starts_dns_program};
+use super::dns_program::{dns_program, starts_dns_program};
 use super::reading::reason;
 use super::scripts::sourced_files;
-use crate::check::https;
 
 /// The permission bits that let the group and other users write a file.
 const WRITABLE: u32 = 0o022;
 /// The permission bits that let anybody execute a file.
 const EXECUTABLE: u32 = 0o111;
-/// The advice for a missing shipped script. `cargo install` installs only the binary.
-pub const INSTALL_HANDLERS: &str = "to install the shipped handlers and checks, run scripts/install-handlers from \
-    picored's sources as root (after `cargo install --git`, they are below ~/.cargo/git/checkouts)";
 
 /// Why a program is refused.
 pub(super) enum ProgramFlaw {
@@ -50,18 +46,12 @@ pub fn check_program_folder(folder: &Path) -> Result<(), String> {
 }
 
 /// Checks a program that the configuration names. For a script that starts `picored-dns`, it checks that program too.
-///
-/// `program` is an absolute path, or the bare name `picored-https`, which stands for an HTTPS check. A build with TLS
-/// makes those checks itself, and needs no such file.
 pub(super) fn inspect_configured(program: &Path, is_root: bool) -> Result<(), ProgramFlaw> {
-    // `companion` finds another of picored's programs, beside this one or in the `PATH`.
-    let inspect_own = |name| inspect_program(&companion(name).map_err(ProgramFlaw::Unusable)?, is_root);
-    if program == Path::new(https::PROGRAM) {
-        return if HAS_TLS { Ok(()) } else { inspect_own(https::PROGRAM) };
-    }
-
     inspect_program(program, is_root)?;
-    if starts_dns_program(program) { inspect_own(DNS_PROGRAM) } else { Ok(()) }
+    if starts_dns_program(program) {
+        inspect_program(&dns_program().map_err(ProgramFlaw::Unusable)?, is_root)?;
+    }
+    Ok(())
 }
 
 /// Does the work of [`check_program`]. `is_root` says whether picored runs as root.
@@ -117,7 +107,7 @@ fn advice_for_missing(program: &Path) -> String {
     if program.to_string_lossy().contains(' ') {
         "; write the program and each argument as separate list elements".into()
     } else if is_not_installed(program) {
-        ["; run `picored install FILE`, or ", INSTALL_HANDLERS].concat()
+        "; run `picored install FILE`".into()
     } else {
         String::new()
     }

@@ -136,7 +136,7 @@ fn the_output_of_show_is_an_equivalent_configuration() {
     assert_eq!(show("again", &shown), shown);
 }
 
-/// What `--show` prints. It does not look for the programs: `picored-https` is not beside this test's program.
+/// What `--show` prints. It does not look for the programs.
 fn show(name: &str, text: &str) -> String {
     effective::json(&File::new(name, text).0, "fra1").expect("the file is valid")
 }

@@ -83,9 +83,9 @@ fn ask(command: &str) -> String {
 }
 
 /// Checks the permissions of the folder into which deploy will install the programs. That matters only if the daemon
-/// runs as root, and the configuration uses one of picored's own programs.
+/// runs as root, and the configuration uses `picored-dns`.
 pub fn install_folder(report: &mut DoctorReport, config: &Config, folder: &Path) {
-    let is_used = config.programs.iter().any(|program| files::needs_companion(Path::new(&program.text)));
+    let is_used = config.programs.iter().any(|program| files::starts_dns_program(Path::new(&program.text)));
 
     if is_used
         && geteuid().is_root()

@@ -4,7 +4,6 @@
 
 use super::settings::node_entries;
 use super::{InitOptions, families, quote};
-use crate::driver::disk::files::INSTALL_HANDLERS;
 
 /// The file's text. `keys` is the JSON list with the gossip key.
 pub fn text(options: &InitOptions, keys: &str) -> String {
@@ -18,7 +17,7 @@ pub fn text(options: &InitOptions, keys: &str) -> String {
         true => JOIN.replace("@JOIN@", &join.join(", ")),
         false => NODES.replace("@NODES@", &node_entries(&options.nodes)),
     };
-    let text = TEMPLATE.replace("@INSTALL@", INSTALL_HANDLERS).replace("@KEY@", keys);
+    let text = TEMPLATE.replace("@KEY@", keys);
     let text = text.replace("@WITNESSES@", &families::witnesses(&options.nodes, None));
     let publish_max = options.chosen_publish_max().map(|count| format!("{PUBLISH_MAX}{count}"));
     let text = text.replace("@PUBLISH_MAX@", &publish_max.unwrap_or_default());

@@ -10,8 +10,7 @@ use rustix::fs::{FlockOperation, flock};
 
 use super::shell::Shell;
 use super::sources::Sources;
-use crate::check::https;
-use crate::driver::disk::files::{self, DNS_PROGRAM};
+use crate::driver::disk::files;
 use crate::tools::host::file::Files;
 use crate::tools::setup::broken::{self, CheckResults, ServerBefore};
 use crate::tools::setup::facts::{CONFIG, Facts, UNPACKED};
@@ -68,13 +67,8 @@ impl LocalServer {
         }
 
         sources.write(SOURCES.as_ref()).map_err(|error| format!("{INSTALLED}: {}", files::reason(&error)))?;
-        let program = own_program();
-        let mut call = vec!["unpack_own", &program, DNS_PROGRAM];
-        call.extend(cfg!(feature = "https").then_some(https::PROGRAM));
-
-        // `unpack_own` gets the program and its further names. It prints the installed files that the operator has
-        // edited.
-        let edited = self.shell.call(&call)?;
+        // `unpack_own` prints the installed files that the operator has edited.
+        let edited = self.shell.call(&["unpack_own", &own_program()])?;
         self.replaced = sources.programs().filter(|name| edited.lines().all(|kept| kept != *name)).collect();
         Ok(())
     }
