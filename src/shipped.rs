@@ -30,7 +30,7 @@ const FILES: &str = files! {
         "install.md" "ipv6.md" "large-groups.md" "lexicon.md" "maintenance.md" "pool.md" "recipes.md" "refuse.md"
         "releases.md" "running.md" "safety.md" "serf.md" "server-down.md" "servers.md" "site-files.md" "sites.md"
         "standby.md" "status-page.md" "troubleshooting.md" "tutorial.md" "upgrading.md" "uptime.md" "web-servers.md";
-    "etc/handlers/": "addresses-1.sh" "cloudflare" "desec" "digitalocean" "dns-zones-1.sh" "file-1.sh" "gandi"
+    "etc/handlers/": "addresses-1.sh" "cloudflare" "desec" "digitalocean" "file-1.sh" "gandi"
         "haproxy" "hetzner" "hosts" "lexicon" "mail" "nsupdate" "powerdns" "records-file" "refuse" "webhook";
     "etc/man/": "picored.8" "picored.json.5";
     "etc/openrc/": "picored";

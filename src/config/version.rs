@@ -6,7 +6,7 @@ use super::section::Section;
 use super::url;
 use super::web_check::LocalServer;
 use crate::check::attempt::{Body, HttpTarget, Target};
-use crate::check::{CheckConfig, https, version};
+use crate::check::{CheckConfig, version};
 use crate::text::passwords::hidden;
 
 /// Returns the file or page as a target, which the daemon reads like a check. Returns `None` if the key is not set, is

@@ -12,7 +12,7 @@ pub struct Error {
     pub message: String,
     /// Sentences about what to check. They are guesses, so they are printed after all causes.
     pub advice: Vec<&'static str>,
-    /// The HTTP status, if the API has answered with an error.
+    /// The HTTP status or the name server's response code, if the answer was an error.
     pub status: Option<u16>,
     /// The messages and codes in the API's answer.
     pub reasons: Vec<String>,

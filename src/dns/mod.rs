@@ -1,9 +1,10 @@
-//! `picored-dns PROVIDER` is the handler for the DNS providers that have an HTTP API. The scripts in `etc/handlers`
+//! `picored-dns PROVIDER` is the handler for the DNS providers. The scripts in `etc/handlers`
 //! start it, and list its settings. `README.md` in this folder follows one run through the files. A second command,
 //! `picored-dns post`, sends the webhook handler's request on a server without curl.
 
 mod account;
 mod api;
+mod context;
 mod environment;
 mod error;
 mod http;

@@ -14,20 +14,10 @@ pub struct Profile {
     pub name: &'static str,
     /// The provider's name in messages.
     pub title: &'static str,
-    /// Reads the messages and codes in the body of an error.
-    pub reasons: fn(&[u8]) -> serde_json::Result<Vec<String>>,
-
-    /// The name of the variable that overrides `default_url`, the API's address.
-    pub url_setting: &'static str,
-    pub default_url: &'static str,
-    /// Whether the API's URL must use HTTPS, unless its host is a loopback address.
-    pub needs_https: bool,
+    /// The name of the variable with the API's address, or the name server's.
+    pub server_setting: &'static str,
     /// The name of the variable that has the token.
     pub token_setting: &'static str,
-    /// The header for the token, and what precedes the token in it.
-    pub authorization: (&'static str, &'static str),
-    /// What the operator should check if the token is refused.
-    pub token_advice: &'static str,
     /// What the operator should check if a zone is not found.
     pub zone_advice: &'static str,
 
@@ -46,6 +36,19 @@ pub struct Profile {
     /// Whether the provider can put its own proxy in front of a name, as Cloudflare does. Its name servers then answer
     /// with the proxy's addresses.
     pub has_proxy: bool,
+}
+
+/// The further constants of a provider with an HTTP API.
+pub struct ApiProfile {
+    pub default_url: &'static str,
+    /// Whether the API's URL must use HTTPS, unless its host is a loopback address.
+    pub needs_https: bool,
+    /// The header for the token, and what precedes the token in it.
+    pub authorization: (&'static str, &'static str),
+    /// What the operator should check if the token is refused.
+    pub token_advice: &'static str,
+    /// Reads the messages and codes in the body of an error.
+    pub reasons: fn(&[u8]) -> serde_json::Result<Vec<String>>,
 }
 
 /// What happens to an existing record whose TTL is not that of the setting `DNS_TTL`.

@@ -82,7 +82,7 @@ fn run(answer: &mut Option<Vec<u8>>) -> Result<String, Outcome> {
 }
 
 fn unreadable_request() -> Outcome {
-    untried(format!("{PROGRAM} cannot read the request; install the version that came with picored"))
+    untried("the program was replaced by one that cannot read the request; run `picored restart`".into())
 }
 
 /// The outcome for a failure of the server.

@@ -89,11 +89,9 @@ impl Scripts {
 
     /// Wraps a copy of the shipped handler. As root, picored would refuse the original in a user's checkout.
     pub fn picored(&self) -> PathBuf {
-        let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
-        for name in ["nsupdate", "addresses-1.sh", "dns-zones-1.sh"] {
-            self.folder.script(name, &fs::read_to_string(shipped.join(name)).expect("it is shipped"));
-        }
+        self.folder.script("nsupdate", include_str!("../../etc/handlers/nsupdate"));
         let (folder, key) = (self.folder.path.display(), self.key.display());
+        let program = crate::support::picored_dns();
         let text = format!(
             "#!/bin/sh\n{BEGIN}begin \"$PICORED_SELF\" \"$PICORED_REASON\" \"$PICORED_GENERATION\" $PICORED_UP_ADDRS\n\
              [ ! -e '{folder}/{SLOW}' ] || sleep {SLOW_SECS}\n\
@@ -101,7 +99,8 @@ impl Scripts {
              if [ -e \"$trouble\" ]; then\n\
                  sh \"$trouble\"\n\
              else\n\
-                 DNS_SERVER={ROUTER} DNS_ZONE={ZONE} DNS_NAME={NAME}. DNS_KEY_FILE='{key}' DNS_TIMEOUT=5 '{folder}/nsupdate'\n\
+                 DNS_SERVER={ROUTER} DNS_ZONE={ZONE} DNS_NAME={NAME}. DNS_KEY_FILE='{key}' DNS_TIMEOUT=5 \\\n\
+                     PICORED_DNS_PROGRAM='{program}' '{folder}/nsupdate'\n\
              fi\n\
              {END}"
         );

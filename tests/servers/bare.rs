@@ -2,13 +2,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde_json::{Value, json};
 
 use crate::machines::{Machine, Net, wait_for};
 use crate::site;
-use crate::support::{self, skip};
+use crate::support::skip;
 
 /// What PICORED_STATIC names, or what `make static` built.
 pub fn program() -> Option<PathBuf> {

@@ -6,7 +6,6 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::bare;
 use crate::install::assert_documentation;
 use crate::machines::{Machine, Net, wait_for};
 use crate::support::Folder;
@@ -75,9 +74,7 @@ fn the_package_installs_upgrades_and_uninstalls() {
     wait_for("the new program", || {
         at.try_run(&format!("cmp /proc/{}/exe /packages/picored", at.daemon())).then_some(())
     });
-    for helper in HELPERS {
-        at.run(&format!("cmp /usr/bin/{helper} /packages/{helper}"));
-    }
+    at.run("cmp /usr/bin/picored-dns /packages/picored");
     assert_eq!(at.run("cat /etc/picored.json"), CONFIG);
     assert_eq!(at.run("tail -n 1 /etc/picored/handlers/hosts"), "# mine\n");
 

@@ -7,7 +7,6 @@
 //! its place in the file.
 
 use crate::check::attempt::{ExecTarget, Target};
-use crate::check::https;
 use crate::config::address::{self, Literal};
 use crate::config::argv;
 use crate::config::file::{Kind, Spot};

@@ -65,7 +65,9 @@ impl Account {
         let limits = limits::of_provider(profile.name);
         let folder = if limits.is_empty() { None } else { store::folder(environment.get("TMPDIR")) };
         // Several nodes may share a machine, so the node's name is part of the files' names.
-        let key = hash((&settings.url, &settings.token, environment.get("PICORED_SELF")));
+        let key = hash(
+            [profile.server_setting, profile.token_setting, "PICORED_SELF"].map(|name| environment.get(name)),
+        );
         let store =
             |kind: &str| SharedFile::new(folder.as_deref(), &format!("{}-{key:016x}.{kind}", profile.name));
 

@@ -32,14 +32,14 @@ impl Api<'_> {
 
         let message = self.cause(answer, &reasons) + &self.meaning(reply.status, kind, told_wait);
         let error = Error { status: Some(reply.status), reasons, retry_after, ..Error::new(kind, message) };
-        if kind == ErrorClass::Unauthorized { error.with_advice(self.profile.token_advice) } else { error }
+        if kind == ErrorClass::Unauthorized { error.with_advice(self.api.token_advice) } else { error }
     }
 
     /// The provider's messages, shortened and without repetitions. One that contains the token is hidden.
     fn reasons(&self, reply: &HttpReply) -> Vec<String> {
         let mut reasons = Vec::new();
-        for reason in (self.profile.reasons)(&reply.body).unwrap_or_default() {
-            let reason = if reason.contains(&self.settings.token) {
+        for reason in (self.api.reasons)(&reply.body).unwrap_or_default() {
+            let reason = if reason.contains(&self.token) {
                 "(hidden because it contains the key)".into()
             } else {
                 shortened(reason.trim_end_matches('.'), REASON_MAX).into_owned()
@@ -75,7 +75,7 @@ impl Api<'_> {
             ),
             None if kind == ErrorClass::OutOfTime => format!("; {} is reached", self.account.limit_text()),
             None if (300..400).contains(&status) => {
-                format!(", a redirect, which is not followed; is {} the API's address?", self.settings.url)
+                format!(", a redirect, which is not followed; is {} the API's address?", self.url)
             }
             None => String::new(),
         }

@@ -3,22 +3,20 @@
 //! The adapters in `dns/providers/` send everything through one [`Api`]. It adds the token, and counts each request towards
 //! the account's rate limits. `errors.rs` words the failures.
 
+mod access;
 mod errors;
 
 use core::time::Duration;
-use std::sync::Mutex;
 use std::thread;
-use std::time::Instant;
 
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::dns::account::Account;
-use crate::dns::environment::Environment;
+use crate::dns::context::{Context, Deadline};
 use crate::dns::error::{Error, ErrorClass, Result};
 use crate::dns::http::{HttpClient, HttpFault, HttpReply, HttpRequest, Method};
-use crate::dns::parallel::lock;
-use crate::dns::profile::Profile;
+use crate::dns::profile::{ApiProfile, Profile};
 use crate::dns::settings::Settings;
 use crate::text::shortened;
 
@@ -28,11 +26,14 @@ const REASON_MAX: usize = 200;
 /// One run's connection to the provider's API.
 pub struct Api<'a> {
     pub profile: &'static Profile,
+    api: &'static ApiProfile,
+    /// The API's URL, without a slash at the end.
+    url: String,
+    token: String,
     settings: &'a Settings,
     pub account: &'a Account,
     client: HttpClient<'a>,
-    /// When the run's time, the setting `DNS_TIMEOUT`, is up.
-    deadline: Mutex<Instant>,
+    deadline: &'a Deadline,
 }
 
 /// A reply together with its request. Those that [`Api`] returns have a status of 2xx.
@@ -45,14 +46,12 @@ pub struct ApiAnswer {
 }
 
 impl<'a> Api<'a> {
-    pub fn new(
-        profile: &'static Profile,
-        settings: &'a Settings,
-        environment: &'a Environment,
-        account: &'a Account,
-    ) -> Self {
-        let deadline = Mutex::new(Instant::now() + settings.timeout);
-        Self { profile, settings, account, client: HttpClient::new(&settings.url, environment), deadline }
+    /// Checks the URL and the token, without sending anything.
+    pub fn new(api: &'static ApiProfile, context: Context<'a>) -> Result<Self> {
+        let Context { profile, environment, settings, account, deadline, .. } = context;
+        let (url, token) = (access::url(profile, api, environment)?, access::token(profile, environment)?);
+        let client = HttpClient::new(&url, environment);
+        Ok(Self { profile, api, url, token, settings, account, client, deadline })
     }
 
     pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
@@ -88,16 +87,7 @@ impl<'a> Api<'a> {
     }
 
     pub fn time_left(&self) -> Duration {
-        lock(&self.deadline).saturating_duration_since(Instant::now())
-    }
-
-    /// Runs `work` with an earlier deadline, so that its requests use at most half of the time that is left.
-    pub fn in_half_the_time<R>(&self, work: impl FnOnce() -> R) -> R {
-        let half = self.time_left() / 2;
-        *lock(&self.deadline) -= half;
-        let result = work();
-        *lock(&self.deadline) += half;
-        result
+        self.deadline.time_left()
     }
 
     /// Sends a request. Without the setting `DNS_ZONE`, a request that hits the rate limit (HTTP 429) is repeated after
@@ -125,8 +115,8 @@ impl<'a> Api<'a> {
         }
 
         self.account.handle_request(method);
-        let (header, prefix) = self.profile.authorization;
-        let credentials = format!("{prefix}{}", self.settings.token);
+        let (header, prefix) = self.api.authorization;
+        let credentials = format!("{prefix}{}", self.token);
         let mut headers =
             vec![(header, credentials.as_str()), ("Accept", "application/json"), ("User-Agent", "picored")];
         if body.is_some() {

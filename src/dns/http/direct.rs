@@ -25,7 +25,7 @@ const CONNECTIONS_MAX: usize = 32;
 
 /// A client for one base URL.
 pub struct Direct<'a> {
-    url: &'a str,
+    url: String,
     environment: &'a Environment,
     /// The HTTP client. It is made on first use, so that a run that sends nothing does not read the trust store.
     agent: OnceLock<Result<Agent, SendFailure>>,
@@ -41,14 +41,14 @@ pub enum SendFailure {
 }
 
 impl<'a> Direct<'a> {
-    pub fn new(url: &'a str, environment: &'a Environment) -> Self {
-        Self { url, environment, agent: OnceLock::new() }
+    pub fn new(url: &str, environment: &'a Environment) -> Self {
+        Self { url: url.into(), environment, agent: OnceLock::new() }
     }
 
     pub fn send(&self, request: &HttpRequest<'_>) -> Result<HttpReply, SendFailure> {
         let agent = self.agent()?;
         let mut head =
-            http::Request::builder().method(request.method.as_str()).uri([self.url, request.path].concat());
+            http::Request::builder().method(request.method.as_str()).uri([&self.url, request.path].concat());
         for &(name, value) in &request.headers {
             head = head.header(name, value);
         }
@@ -66,7 +66,7 @@ impl<'a> Direct<'a> {
     }
 
     fn new_agent(&self) -> Result<Agent, SendFailure> {
-        let proxy = proxy::for_url(self.url, self.environment)
+        let proxy = proxy::for_url(&self.url, self.environment)
             .map_err(|why| SendFailure::Fault(HttpFault::Setting(why)))?;
         let has_tls_proxy =
             proxy.as_ref().is_some_and(|proxy| proxy.protocol() == ureq::ProxyProtocol::Https);

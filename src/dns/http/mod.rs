@@ -20,7 +20,7 @@ pub const REPLY_MAX: usize = 4 << 20;
 
 pub struct HttpClient<'a> {
     /// The base URL, to which each request's path is appended.
-    url: &'a str,
+    url: String,
     direct: direct::Direct<'a>,
 }
 
@@ -64,8 +64,8 @@ pub enum HttpFault {
 }
 
 impl<'a> HttpClient<'a> {
-    pub fn new(url: &'a str, environment: &'a Environment) -> Self {
-        Self { url, direct: direct::Direct::new(url, environment) }
+    pub fn new(url: &str, environment: &'a Environment) -> Self {
+        Self { url: url.into(), direct: direct::Direct::new(url, environment) }
     }
 
     pub fn send(&self, request: &HttpRequest<'_>) -> Result<HttpReply, HttpFault> {
@@ -73,7 +73,7 @@ impl<'a> HttpClient<'a> {
             Ok(reply) => Ok(reply),
             Err(direct::SendFailure::Fault(fault)) => Err(fault),
             // TLS failed before the request was sent, so curl can try without sending it twice.
-            Err(direct::SendFailure::Tls(fault)) => curl::send(self.url, request).unwrap_or(Err(fault)),
+            Err(direct::SendFailure::Tls(fault)) => curl::send(&self.url, request).unwrap_or(Err(fault)),
         }
     }
 }

@@ -41,6 +41,13 @@ pub enum NameObstacle {
     Delegated { name: String, zone: String },
 }
 
+impl NameObstacle {
+    pub fn name(&self) -> &str {
+        let (Self::Alias { name, .. } | Self::Delegated { name, .. }) = self;
+        name
+    }
+}
+
 /// Compares the `records` of `names` with what is wanted. `records` must also include those of each name's parents
 /// within the zone, such as `b.example.com` for `a.b.example.com`, because an NS record there delegates the name.
 pub fn plan(zone: &str, names: &[String], records: &[Record], wanted: &WantedRecords) -> Result<WritePlan> {

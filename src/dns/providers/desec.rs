@@ -10,25 +10,20 @@ use serde::{Deserialize, Serialize};
 
 use super::pages::{Page, all_pages};
 use crate::dns::api::Api;
-use crate::dns::environment::Environment;
+use crate::dns::context::Context;
 use crate::dns::error::{Error, Result};
 use crate::dns::http::Method;
 use crate::dns::plan::WritePlan;
-use crate::dns::profile::{ExistingTtl, Lookup, Profile};
+use crate::dns::profile::{ApiProfile, ExistingTtl, Lookup, Profile};
 use crate::dns::records::{Record, Set, Zone};
-use crate::dns::settings::{Settings, consists_of};
+use crate::dns::settings::consists_of;
 use crate::dns::update::{Provider, Update};
 
 pub const PROFILE: Profile = Profile {
     name: "desec",
     title: "the deSEC API",
-    reasons,
-    url_setting: "DESEC_URL",
-    default_url: "https://desec.io/api/v1",
-    needs_https: true,
+    server_setting: "DESEC_URL",
     token_setting: "DESEC_API_TOKEN",
-    authorization: ("Authorization", "Token "),
-    token_advice: "Check that DESEC_API_TOKEN is valid, may be used from this address, and that its policies allow every name.",
     zone_advice: "Is the zone in the account of DESEC_API_TOKEN?",
     default_ttl: 3_600,
     ttl_range: 1..=86_400,
@@ -43,11 +38,19 @@ pub const PROFILE: Profile = Profile {
     has_proxy: false,
 };
 
+const API: ApiProfile = ApiProfile {
+    reasons,
+    default_url: "https://desec.io/api/v1",
+    needs_https: true,
+    authorization: ("Authorization", "Token "),
+    token_advice: "Check that DESEC_API_TOKEN is valid, may be used from this address, and that its policies allow every name.",
+};
+
 /// The fields that deSEC validates before it checks the token's permission. They are spelled as the prefixes that
 /// [`reasons`] gives to their messages.
 const CHECKED_FIRST: [&str; 2] = ["DNS_TTL: ", "subname: "];
 
-struct Desec<'a>(&'a Api<'a>);
+struct Desec<'a>(Api<'a>);
 
 #[derive(Deserialize)]
 struct Domain {
@@ -87,7 +90,8 @@ enum Errors {
     },
 }
 
-pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
+pub fn connect(context: Context<'_>) -> Result<Box<dyn Provider + '_>> {
+    let api = Api::new(&API, context)?;
     Ok(Box::new(Desec(api)))
 }
 

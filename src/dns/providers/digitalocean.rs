@@ -8,26 +8,20 @@ use serde::{Deserialize, Serialize};
 
 use super::pages::{Page, all_zones, read_names};
 use crate::dns::api::Api;
-use crate::dns::environment::Environment;
+use crate::dns::context::Context;
 use crate::dns::error::Result;
 use crate::dns::http::Method;
 use crate::dns::plan::{RecordStep, WritePlan};
-use crate::dns::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
+use crate::dns::profile::{ApiProfile, ExistingTtl, Lookup, Profile, TTL_MAX};
 use crate::dns::records::{Family, Record, Zone};
-use crate::dns::settings::Settings;
 use crate::dns::update::{Provider, Update};
 
 /// The facts about DigitalOcean that the code for all providers needs.
 pub const PROFILE: Profile = Profile {
     name: "digitalocean",
     title: "the DigitalOcean API",
-    reasons,
-    url_setting: "DIGITALOCEAN_URL",
-    default_url: "https://api.digitalocean.com/v2",
-    needs_https: true,
+    server_setting: "DIGITALOCEAN_URL",
     token_setting: "DIGITALOCEAN_API_TOKEN",
-    authorization: ("Authorization", "Bearer "),
-    token_advice: "Check that DIGITALOCEAN_API_TOKEN has not expired and has the scopes domain:read and domain:update.",
     zone_advice: "Is the zone in the team of DIGITALOCEAN_API_TOKEN?",
     default_ttl: 60,
     ttl_range: 30..=TTL_MAX,
@@ -39,7 +33,15 @@ pub const PROFILE: Profile = Profile {
     has_proxy: false,
 };
 
-struct DigitalOcean<'a>(&'a Api<'a>);
+const API: ApiProfile = ApiProfile {
+    reasons,
+    default_url: "https://api.digitalocean.com/v2",
+    needs_https: true,
+    authorization: ("Authorization", "Bearer "),
+    token_advice: "Check that DIGITALOCEAN_API_TOKEN has not expired and has the scopes domain:read and domain:update.",
+};
+
+struct DigitalOcean<'a>(Api<'a>);
 
 /// One page of the list of zones.
 #[derive(Deserialize)]
@@ -108,7 +110,8 @@ struct ApiError {
 }
 
 /// Creates the adapter, without sending anything.
-pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
+pub fn connect(context: Context<'_>) -> Result<Box<dyn Provider + '_>> {
+    let api = Api::new(&API, context)?;
     Ok(Box::new(DigitalOcean(api)))
 }
 

@@ -9,26 +9,20 @@ use serde::{Deserialize, Serialize};
 
 use super::pages::{Page, read_names};
 use crate::dns::api::Api;
-use crate::dns::environment::Environment;
+use crate::dns::context::Context;
 use crate::dns::error::Result;
 use crate::dns::http::Method;
 use crate::dns::plan::{SetStep, WritePlan};
-use crate::dns::profile::{ExistingTtl, Lookup, Profile};
+use crate::dns::profile::{ApiProfile, ExistingTtl, Lookup, Profile};
 use crate::dns::records::{Record, Set, Zone};
-use crate::dns::settings::Settings;
 use crate::dns::update::{Provider, Update};
 
 /// The facts about Gandi that the code for all providers needs.
 pub const PROFILE: Profile = Profile {
     name: "gandi",
     title: "the Gandi API",
-    reasons,
-    url_setting: "GANDI_URL",
-    default_url: "https://api.gandi.net/v5/livedns",
-    needs_https: true,
+    server_setting: "GANDI_URL",
     token_setting: "GANDI_API_TOKEN",
-    authorization: ("Authorization", "Bearer "),
-    token_advice: "Check that GANDI_API_TOKEN is a personal access token, has not expired, and may configure this domain.",
     zone_advice: "Does the domain use LiveDNS?",
     default_ttl: 300,
     ttl_range: 300..=2_592_000,
@@ -41,7 +35,15 @@ pub const PROFILE: Profile = Profile {
     has_proxy: false,
 };
 
-struct Gandi<'a>(&'a Api<'a>);
+const API: ApiProfile = ApiProfile {
+    reasons,
+    default_url: "https://api.gandi.net/v5/livedns",
+    needs_https: true,
+    authorization: ("Authorization", "Bearer "),
+    token_advice: "Check that GANDI_API_TOKEN is a personal access token, has not expired, and may configure this domain.",
+};
+
+struct Gandi<'a>(Api<'a>);
 
 #[derive(Deserialize)]
 struct RecordSet {
@@ -71,7 +73,8 @@ struct FieldError {
 }
 
 /// Creates the adapter, without sending anything.
-pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
+pub fn connect(context: Context<'_>) -> Result<Box<dyn Provider + '_>> {
+    let api = Api::new(&API, context)?;
     Ok(Box::new(Gandi(api)))
 }
 

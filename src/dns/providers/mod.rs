@@ -8,25 +8,25 @@ mod desec;
 mod digitalocean;
 mod gandi;
 mod hetzner;
+mod nsupdate;
 mod pages;
 mod powerdns;
 
-use crate::dns::api::Api;
-use crate::dns::environment::Environment;
+use crate::dns::context::Context;
 use crate::dns::error::Result;
 use crate::dns::profile::Profile;
-use crate::dns::settings::Settings;
 use crate::dns::update::Provider;
 
 /// All providers: the facts about each, and the function that creates its adapter.
-pub const ALL: [(&Profile, Connect); 6] = [
+pub const ALL: [(&Profile, Connect); 7] = [
     (&cloudflare::PROFILE, cloudflare::connect),
     (&desec::PROFILE, desec::connect),
     (&digitalocean::PROFILE, digitalocean::connect),
     (&gandi::PROFILE, gandi::connect),
     (&hetzner::PROFILE, hetzner::connect),
+    (&nsupdate::PROFILE, nsupdate::connect),
     (&powerdns::PROFILE, powerdns::connect),
 ];
 
 /// Creates a provider's adapter and checks its own settings, without sending anything.
-pub type Connect = for<'a> fn(&'a Api<'a>, &Settings, &Environment) -> Result<Box<dyn Provider + 'a>>;
+pub type Connect = for<'a> fn(Context<'a>) -> Result<Box<dyn Provider + 'a>>;

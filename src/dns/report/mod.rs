@@ -48,6 +48,8 @@ pub struct RunReport {
     names: Vec<String>,
     /// The description of each name's changes.
     changes: Mutex<BTreeMap<String, String>>,
+    /// The same for the writes that were sent, but not answered.
+    uncertain: Mutex<BTreeMap<String, String>>,
 }
 
 /// The result of a successful run.
@@ -74,6 +76,7 @@ impl RunReport {
             can_postpone: environment.get("PICORED_SHARE").is_some(),
             names,
             changes: Mutex::default(),
+            uncertain: Mutex::default(),
         }
     }
 
@@ -88,9 +91,15 @@ impl RunReport {
         lock(&self.changes).insert(name.into(), text);
     }
 
+    /// Notes how a write would change the records of `name`, if it has arrived.
+    pub fn handle_uncertain(&self, name: &str, before: &[Record], after: &[Record]) {
+        let is_dry_run = true; // for the wording
+        lock(&self.uncertain).insert(name.into(), changes::difference(name, before, after, is_dry_run));
+    }
+
     /// Prints the last line. Returns the exit code.
     pub fn finish(&self, result: Result<RunOutcome>) -> u8 {
-        let (changes, names) = (self.changes_text(), words(&self.names));
+        let (changes, names) = (self.changes_text(&self.changes), words(&self.names));
         let line = match result {
             Err(error) => return self.fail(&error, &changes),
             Ok(RunOutcome::NotCompared) => format!("not compared, to keep requests for a failover: {names}"),
@@ -118,6 +127,10 @@ impl RunReport {
         for advice in &error.advice {
             add_sentence(&mut message, advice);
         }
+        let uncertain = self.changes_text(&self.uncertain);
+        if !uncertain.is_empty() {
+            add_sentence(&mut message, &format!("The server may have applied this: {uncertain}"));
+        }
         if !changes.is_empty() {
             let label = if self.is_dry_run { "" } else { "Changes already made: " };
             add_sentence(&mut message, &format!("{label}{changes}"));
@@ -131,8 +144,8 @@ impl RunReport {
     }
 
     /// The changes of all names in one line. It is empty if nothing has changed.
-    fn changes_text(&self) -> String {
-        let changes = lock(&self.changes);
+    fn changes_text(&self, changes: &Mutex<BTreeMap<String, String>>) -> String {
+        let changes = lock(changes);
         let mut changes: Vec<(&String, &String)> =
             changes.iter().filter(|(_, text)| !text.is_empty()).collect();
         let position = |name: &str| self.names.iter().position(|known| known == name);

@@ -9,7 +9,7 @@ mod zone_groups;
 use core::time::Duration;
 
 use crate::dns::account::{self, Account, Occasion, Priority};
-use crate::dns::api::Api;
+use crate::dns::context::{Context, Deadline};
 use crate::dns::environment::Environment;
 use crate::dns::error::{Error, ErrorClass, Result};
 use crate::dns::profile::Profile;
@@ -26,7 +26,7 @@ struct HandlerRun<'a> {
     environment: &'a Environment,
     /// Counts the requests that this server's runs make with the token, to keep within the provider's rate limit.
     account: &'a Account,
-    api: &'a Api<'a>,
+    deadline: &'a Deadline,
     /// The adapter, the settings, the wanted records and the report, which the updates of all zones share.
     task: Task<'a>,
     /// The runs on a server remember which zones they have looked up. This run ignores lookups made before this Unix
@@ -43,8 +43,8 @@ pub fn run(
 ) -> Result<RunOutcome> {
     let settings = &Settings::read(profile, environment)?;
     let account = &Account::open(profile, settings, environment);
-    let api = &Api::new(profile, settings, environment, account);
-    let provider = &*connect(api, settings, environment)?;
+    let deadline = &Deadline::after(settings.timeout);
+    let provider = &*connect(Context { profile, environment, settings, account, deadline, report })?;
     let mut wanted = settings::wanted(profile, environment, &settings.names)?;
     // If the provider has no room for all addresses, the run writes those that fit, and fails afterwards.
     let excess = provider.cut_to_fit(&mut wanted);
@@ -59,7 +59,7 @@ pub fn run(
         Task { provider, settings, wanted: &wanted, report, reads_again: may_have_rival || !saves_requests };
     let zone_age_max = if saves_requests { zone_age_max(environment) } else { Duration::ZERO };
     let zones_since = account::now().saturating_sub(zone_age_max);
-    let run = HandlerRun { profile, environment, account, api, task, zones_since };
+    let run = HandlerRun { profile, environment, account, deadline, task, zones_since };
 
     // Do the work. If a signal comes first, `interrupted` prints the last line and gives the exit code.
     let interrupted = || {

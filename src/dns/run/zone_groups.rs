@@ -50,7 +50,7 @@ impl HandlerRun<'_> {
 
         let listed = finder.list()?;
         // The lookups get only half of the remaining time. If one of them hangs, the other zones can still be updated.
-        let found = self.api.in_half_the_time(|| finder.find(names, &listed));
+        let found = self.deadline.in_half_the_time(|| finder.find(names, &listed));
         let mut groups: Vec<ZoneGroup> = Vec::new();
         for (name, zone) in names.iter().zip(found) {
             match groups.iter_mut().find(|group| zone.is_ok() && group.zone == zone) {

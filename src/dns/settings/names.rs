@@ -73,7 +73,7 @@ fn flaw_of_name(given: &str, name: &str, zone: Option<&str>) -> Option<String> {
 }
 
 /// Whether `text` can be the name of a record. Underscores and the `*` of a wildcard are allowed.
-fn is_host_name(text: &str) -> bool {
+pub fn is_host_name(text: &str) -> bool {
     let is_label = |label: &str| (1..=LABEL_MAX).contains(&label.len()) && consists_of(label, "_*-");
     text.len() <= NAME_MAX && !text.starts_with('-') && normal(text).split('.').all(is_label)
 }

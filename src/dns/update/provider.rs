@@ -38,6 +38,11 @@ pub trait Provider: Sync {
         false
     }
 
+    /// Whether the provider may store another TTL than the one that it has accepted.
+    fn may_limit_ttl(&self) -> bool {
+        false
+    }
+
     /// Removes from `wanted` the addresses that exceed the provider's limit for one name. If it removes any, it returns
     /// the error with which the run ends after writing the rest.
     fn cut_to_fit(&self, _wanted: &mut WantedRecords) -> Option<Error> {

@@ -20,6 +20,9 @@ impl Update<'_> {
             rest = self.write_once(&rest)?;
         }
 
+        if self.task.provider.may_limit_ttl() && self.refused_writes.is_empty() {
+            rest.changes.retain(|change| change.moves_addresses());
+        }
         if rest.changes.is_empty() { Ok(()) } else { Err(self.failure(&rest)) }
     }
 
@@ -59,7 +62,7 @@ impl Update<'_> {
             );
         }
 
-        let mut text = "the API accepted the changes, but these records still differ".to_owned();
+        let mut text = "the server accepted the changes, but these records still differ".to_owned();
         for change in &rest.changes {
             let current =
                 if change.current.is_empty() { "none".into() } else { words(change.current_addresses()) };
@@ -100,6 +103,28 @@ impl Update<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Sends one transaction. While `send` waits for the answer, and if none comes, the report has the steps as uncertain.
+    pub fn send_together(
+        &mut self,
+        steps: &[impl WriteStep],
+        send: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
+        let mut expected = self.records.clone();
+        steps.iter().for_each(|step| step.apply(&mut expected));
+        for name in &self.names {
+            self.task.report.handle_uncertain(name, &self.records, &expected);
+        }
+
+        let result = send();
+        if result.as_ref().is_err_and(|error| error.status.is_none()) {
+            return result;
+        }
+        for name in &self.names {
+            self.task.report.handle_uncertain(name, &[], &[]);
+        }
+        result.map(|()| steps.iter().for_each(|step| self.handle_done(step)))
     }
 
     /// Whether the step is safe now. A removal is not, until the name has a wanted address.

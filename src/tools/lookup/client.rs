@@ -11,6 +11,8 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::time::Instant;
 
+use domain::base::Rtype;
+
 use super::answer::{NameAnswer, NameServer};
 use super::managed::{Kinds, Managed};
 use super::message::Reply;
@@ -120,7 +122,7 @@ impl DnsClient {
 
     /// Asks for one type of record, and adds the replies to `answer`. Returns whether a server has answered with
     /// authority.
-    fn add_records(&mut self, answer: &mut NameAnswer, name: &str, kind: u16) -> bool {
+    fn add_records(&mut self, answer: &mut NameAnswer, name: &str, kind: Rtype) -> bool {
         let before = answer.answered.len();
         for (server, reply) in self.ask(&answer.asked, name, kind) {
             if reply.is_authoritative {
@@ -132,7 +134,12 @@ impl DnsClient {
     }
 
     /// Sends one question to the servers, unless the time is up. Returns each reply with its sender.
-    pub(super) fn ask(&mut self, servers: &[NameServer], name: &str, kind: u16) -> Vec<(SocketAddr, Reply)> {
+    pub(super) fn ask(
+        &mut self,
+        servers: &[NameServer],
+        name: &str,
+        kind: Rtype,
+    ) -> Vec<(SocketAddr, Reply)> {
         if !self.has_time() {
             return Vec::new();
         }

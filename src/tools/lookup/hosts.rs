@@ -10,6 +10,8 @@ use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 use std::net::ToSocketAddrs;
 
+use domain::base::Rtype;
+
 use super::answer::NameServer;
 use super::message::{A, AAAA, Reply};
 use super::{DnsClient, PORT};
@@ -86,7 +88,7 @@ impl DnsClient {
     }
 
     /// Asks one server, and keeps the reply, because many names share their zone or its servers.
-    pub(super) fn ask_once(&mut self, server: SocketAddr, name: &str, kind: u16) -> Option<Reply> {
+    pub(super) fn ask_once(&mut self, server: SocketAddr, name: &str, kind: Rtype) -> Option<Reply> {
         let key = format!("{server} {name} {kind}");
         if self.replies.get(&key).is_none() && self.has_time() {
             let (_, reply) =

@@ -5,6 +5,8 @@
 
 use core::net::IpAddr;
 
+use domain::base::Rtype;
+
 use super::message::{A, AAAA};
 use crate::config::Config;
 use crate::delivery;
@@ -82,11 +84,11 @@ impl Managed<'_> {
 
 impl Kinds {
     /// The numbers of these record types in a DNS message.
-    pub(super) fn numbers(self) -> impl Iterator<Item = u16> {
+    pub(super) fn numbers(self) -> impl Iterator<Item = Rtype> {
         [A, AAAA].into_iter().filter(move |&kind| self.has(kind))
     }
 
-    pub(super) fn has(self, kind: u16) -> bool {
+    pub(super) fn has(self, kind: Rtype) -> bool {
         (kind == A && self.a) || (kind == AAAA && self.aaaa)
     }
 }

@@ -2,21 +2,18 @@
 
 use core::net::IpAddr;
 
-// The numbers of the record types.
-pub const A: u16 = 1;
-pub const NS: u16 = 2;
-const CNAME: u16 = 5;
-const SOA: u16 = 6;
-pub const MX: u16 = 15;
-pub const TXT: u16 = 16;
-pub const AAAA: u16 = 28;
-pub const HTTPS: u16 = 65;
-/// The keys of the parameters of an HTTPS record that hold addresses.
-const IPV4_HINT: u16 = 4;
-const IPV6_HINT: u16 = 6;
-/// A name is encoded as labels, and as pointers to labels elsewhere in the message. This is the most of both that are
-/// followed in one name, so that a loop of pointers ends. A name has at most 127 labels, and each may follow a pointer.
-const STEPS_MAX: usize = 256;
+use domain::base::iana::Rcode;
+use domain::base::name::ParsedName;
+use domain::base::{Message, MessageBuilder, Name, ParsedRecord, Rtype};
+use domain::rdata::svcb::value::{Ipv4Hint, Ipv6Hint};
+use domain::rdata::{self, Aaaa, Cname, Https, Mx, Ns, Txt};
+
+pub const A: Rtype = Rtype::A;
+pub const NS: Rtype = Rtype::NS;
+pub const MX: Rtype = Rtype::MX;
+pub const TXT: Rtype = Rtype::TXT;
+pub const AAAA: Rtype = Rtype::AAAA;
+pub const HTTPS: Rtype = Rtype::HTTPS;
 
 /// A decoded reply.
 #[derive(Clone, Default)]
@@ -61,117 +58,69 @@ pub enum Data {
     Hints(Vec<IpAddr>),
 }
 
-/// Encodes a question. It asks for recursion, which a zone's own servers ignore.
-pub fn question(id: [u8; 2], name: &str, kind: u16) -> Vec<u8> {
-    // The header has the ID, the flag for recursion, and the count of one question.
-    let mut bytes = vec![id[0], id[1], 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-    for label in name.split('.').chain([""]) {
-        bytes.push(label.len() as u8);
-        bytes.extend_from_slice(label.as_bytes());
-    }
-    bytes.extend_from_slice(&kind.to_be_bytes());
-    bytes.extend_from_slice(&[0, 1]); // the class IN
-    bytes
+/// Encodes a question, unless the name is invalid. It asks for recursion, which a zone's own servers ignore.
+pub fn question(id: u16, name: &str, kind: Rtype) -> Option<Vec<u8>> {
+    let mut message = MessageBuilder::new_vec().question();
+    message.header_mut().set_id(id);
+    message.header_mut().set_rd(true);
+    message.push((Name::vec_from_str(name).ok()?, kind)).ok()?;
+    Some(message.finish())
 }
 
-/// Whether the reply has the flag TC, which says that it did not fit into a datagram.
+/// Whether the reply says that it did not fit into a datagram.
 pub fn is_truncated(reply: &[u8]) -> bool {
-    reply.get(2).is_some_and(|flags| flags & 2 != 0)
+    Message::from_slice(reply).is_ok_and(|reply| reply.header().tc())
 }
 
 /// Decodes the reply to `question`. Returns `None` if it is malformed, a refusal, or for another question.
 pub fn reply(question: &[u8], reply: &[u8]) -> Option<Reply> {
-    // Reads the 16-bit number at an offset of the reply.
-    let number = |at: usize| Some(u16::from_be_bytes([*reply.get(at)?, *reply.get(at + 1)?]));
-    // The first two bytes are the ID, which must be that of the question. In the flags that follow, 0x8000 marks a
-    // reply, and the lowest four bits are its code. That must be 0 for success, or 3, which says that the name does not
-    // exist.
-    if reply.get(..2) != question.get(..2) || !matches!(number(2)? & 0x800f, 0x8000 | 0x8003) {
+    let (question, reply) = (Message::from_slice(question).ok()?, Message::from_slice(reply).ok()?);
+    if !reply.is_answer(question) || ![Rcode::NOERROR, Rcode::NXDOMAIN].contains(&reply.header().rcode()) {
         return None;
     }
-    // The header has 12 bytes. The counts of answer and authority records are at 6 and 8, and the flag 0x0400 marks
-    // authority.
-    let (asked, _) = name_at(question, 12)?;
-    let (answers, authorities) = (usize::from(number(6)?), usize::from(number(8)?));
+    let asked = question.first_question()?.into_qname();
 
-    let mut parsed = Reply { is_authoritative: number(2)? & 0x0400 != 0, ..Reply::default() };
-    // The reply repeats the question, and the records follow.
-    let mut at = question.len();
-    for index in 0..answers + authorities {
-        // After the name come the type (2 bytes), the class (2), the TTL (4), the length of the data (2) and the data.
-        let (owner, head) = name_at(reply, at)?;
-        let ttl = u32::from(number(head + 4)?) << 16 | u32::from(number(head + 6)?);
-        at = head + 10 + usize::from(number(head + 8)?);
-        let bytes = reply.get(head + 10..at)?;
-        let data = match number(head)? {
-            SOA => {
-                parsed.zone = Some(owner.trim_end_matches('.').to_ascii_lowercase());
-                continue;
-            }
-            _ if !owner.eq_ignore_ascii_case(&asked) => continue,
-            A => Data::Address(<[u8; 4]>::try_from(bytes).ok()?.into()),
-            AAAA => Data::Address(<[u8; 16]>::try_from(bytes).ok()?.into()),
-            NS => Data::NameServer(name_at(reply, head + 10)?.0),
-            CNAME => Data::Alias(name_at(reply, head + 10)?.0),
-            // The name follows a priority of 2 bytes.
-            MX => Data::MailServer(name_at(reply, head + 12)?.0),
-            TXT => Data::Text(text(bytes)?),
-            HTTPS => Data::Hints(hints(bytes)?),
-            _ => continue,
-        };
-        let section = if index < answers { &mut parsed.records } else { &mut parsed.referral };
-        section.push(Record { ttl, data });
-    }
-    Some(parsed)
-}
-
-/// Joins the strings of a TXT record, as SPF does (RFC 7208, 3.3).
-fn text(mut data: &[u8]) -> Option<String> {
-    let mut text = String::new();
-    while let Some((&length, rest)) = data.split_first() {
-        let (part, rest) = rest.split_at_checked(length.into())?;
-        text += &String::from_utf8_lossy(part);
-        data = rest;
-    }
-    Some(text)
-}
-
-/// The addresses in an HTTPS record, whose parameters follow a priority and a name (RFC 9460, 2.2).
-fn hints(data: &[u8]) -> Option<Vec<IpAddr>> {
-    let mut parameters = data.get(name_at(data, 2)?.1..)?;
-    let mut addrs = Vec::new();
-    while let Some((key, rest)) = parameters.split_first_chunk() {
-        let (length, rest) = rest.split_first_chunk()?;
-        let (value, rest) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
-        match u16::from_be_bytes(*key) {
-            IPV4_HINT => addrs.extend(value.as_chunks::<4>().0.iter().copied().map(IpAddr::from)),
-            IPV6_HINT => addrs.extend(value.as_chunks::<16>().0.iter().copied().map(IpAddr::from)),
-            _ => {}
-        }
-        parameters = rest;
-    }
-    Some(addrs)
-}
-
-/// Decodes the name at the offset `at`. Returns it with its final dot, and the offset of the field after it.
-fn name_at(message: &[u8], mut at: usize) -> Option<(String, usize)> {
-    let (mut name, mut next) = (String::new(), None);
-    for _ in 0..STEPS_MAX {
-        match usize::from(*message.get(at)?) {
-            0 => return Some((name, next.unwrap_or(at + 1))),
-            // The two top bits mark a pointer. The other 14 give the offset at which the name goes on.
-            high @ 0xc0.. => {
-                next.get_or_insert(at + 2);
-                at = (high - 0xc0) << 8 | usize::from(*message.get(at + 1)?);
-            }
-            length => {
-                name += str::from_utf8(message.get(at + 1..at + 1 + length)?).ok()?;
-                name.push('.');
-                at += 1 + length;
+    let (mut records, mut referral, mut zone) = (Vec::new(), Vec::new(), None);
+    for (section, found) in [(reply.answer(), &mut records), (reply.authority(), &mut referral)] {
+        for record in section.ok()? {
+            let record = record.ok()?;
+            if record.rtype() == Rtype::SOA {
+                zone = Some(plain(record.owner()));
+            } else if record.owner() == asked {
+                found.extend(data_of(&record).map(|data| Record { ttl: record.ttl().as_secs(), data }));
             }
         }
     }
-    None
+    Some(Reply { is_authoritative: reply.header().aa(), records, referral, zone })
+}
+
+/// The name in lower case, without the final dot.
+pub fn plain(name: impl ToString) -> String {
+    name.to_string().trim_suffix('.').to_ascii_lowercase()
+}
+
+/// The record's content. `None` if it is malformed, or of a type that picored does not read.
+pub fn data_of(record: &ParsedRecord<'_, [u8]>) -> Option<Data> {
+    let with_dot = |name: &ParsedName<&[u8]>| format!("{}.", name.to_string().trim_suffix('.'));
+    Some(match record.rtype() {
+        Rtype::A => Data::Address(record.to_record::<rdata::A>().ok()??.data().addr().into()),
+        Rtype::AAAA => Data::Address(record.to_record::<Aaaa>().ok()??.data().addr().into()),
+        Rtype::NS => Data::NameServer(with_dot(record.to_record::<Ns<_>>().ok()??.data().nsdname())),
+        Rtype::CNAME => Data::Alias(with_dot(record.to_record::<Cname<_>>().ok()??.data().cname())),
+        Rtype::MX => Data::MailServer(with_dot(record.to_record::<Mx<_>>().ok()??.data().exchange())),
+        // SPF joins the strings of a record (RFC 7208, 3.3).
+        Rtype::TXT => {
+            Data::Text(String::from_utf8_lossy_owned(record.to_record::<Txt<_>>().ok()??.data().text()))
+        }
+        Rtype::HTTPS => {
+            let service = record.to_record::<Https<_, _>>().ok()??.into_data();
+            let v4: Option<Ipv4Hint<_>> = service.params().first();
+            let v6: Option<Ipv6Hint<_>> = service.params().first();
+            let v4 = v4.iter().flat_map(|hint| hint.iter()).map(IpAddr::from);
+            Data::Hints(v4.chain(v6.iter().flat_map(|hint| hint.iter()).map(IpAddr::from)).collect())
+        }
+        _ => return None,
+    })
 }
 
 #[cfg(test)]
@@ -190,7 +139,7 @@ mod tests {
 
     #[test]
     fn only_the_records_of_the_asked_name_count_and_damage_is_no_answer() {
-        let asked = question([1, 2], "www.a.test", A);
+        let asked = question(2, "www.a.test", A).unwrap();
         let own = b"\xc0\x0c\0\x01\0\x01\0\x01\x51\x80\0\x04\xc0\0\x02\x01";
         let of_parent = b"\xc0\x10\0\x01\0\x01\0\0\0\x3c\0\x04\xc0\0\x02\x02";
         let server = b"\x03WWW\xc0\x10\0\x02\0\x01\0\0\0\x3c\0\x05\x02ns\xc0\x10";
@@ -199,7 +148,7 @@ mod tests {
         let server = Record { ttl: 60, data: Data::NameServer("ns.a.test.".into()) };
         assert_eq!(answers(&asked, &whole), Some(vec![address, server]));
         assert!((0..whole.len()).all(|length| answers(&asked, &whole[..length]).is_none()));
-        assert_eq!(answers(&question([1, 3], "www.a.test", A), &whole), None, "another question");
+        assert_eq!(answers(&question(3, "www.a.test", A).unwrap(), &whole), None, "another question");
         assert_eq!(answers(&asked, &reply(&asked, 3, &[])), Some(vec![]), "no such name");
         assert_eq!(answers(&asked, &reply(&asked, 5, &[])), None, "refused");
         assert_eq!(answers(&asked, &reply(&asked, 0, &[&[0xc0, asked.len() as u8]])), None, "a loop");

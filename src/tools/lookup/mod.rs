@@ -17,7 +17,7 @@ pub mod drain;
 mod hosts;
 pub mod limits;
 mod managed;
-mod message;
+pub mod message;
 pub mod others;
 pub mod providers;
 mod resolvers;
@@ -31,6 +31,7 @@ mod zones;
 pub use answer::NameAnswer;
 pub use client::DnsClient;
 pub use managed::{Kinds, Managed, managed, server_addresses, shared_handlers, variable};
+pub use transport::{exchange, random_id};
 pub use ttls::ttls;
 
 /// The port of DNS.

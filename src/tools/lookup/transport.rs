@@ -6,12 +6,16 @@ use std::io::{Read, Write};
 use std::net::{TcpStream, UdpSocket};
 use std::time::Instant;
 
+use domain::base::Rtype;
+
 use super::message::{self, Reply};
 
 /// How often a question is sent over UDP, since a datagram may be lost.
 const TRIES: usize = 2;
-/// The largest reply over UDP (RFC 1035, 4.2.1).
+/// The largest message over UDP (RFC 1035, 4.2.1).
 const DATAGRAM_MAX: usize = 512;
+/// The room for a reply over UDP, which is larger if the question has allowed that (RFC 6891).
+const BUFFER_SIZE: usize = 4_096;
 
 /// Sends questions. It remembers which servers have timed out over UDP or altogether, so that each timeout is waited
 /// for only once.
@@ -32,14 +36,10 @@ impl Transport {
         &mut self,
         servers: &[SocketAddr],
         name: &str,
-        kind: u16,
+        kind: Rtype,
         timeout: Duration,
     ) -> Vec<(SocketAddr, Reply)> {
-        let mut id = [0; 2];
-        if getrandom::fill(&mut id).is_err() {
-            return Vec::new();
-        }
-        let question = message::question(id, name, kind);
+        let Some(question) = message::question(random_id(), name, kind) else { return Vec::new() };
         let servers = without(servers, &self.unresponsive);
 
         let mut received = by_udp(&without(&servers, &self.tcp_only), &question, timeout);
@@ -67,6 +67,22 @@ impl Transport {
     pub fn forget_unresponsive(&mut self) {
         self.unresponsive.clear();
     }
+}
+
+/// The ID for a new message.
+pub fn random_id() -> u16 {
+    getrandom::u32().unwrap_or_else(|_| std::process::id()) as u16
+}
+
+/// Sends a message to one server, and returns its reply. It uses TCP only if one of the two is too large for UDP.
+pub fn exchange(server: SocketAddr, message: &[u8], timeout: Duration) -> Option<Vec<u8>> {
+    if message.len() <= DATAGRAM_MAX {
+        let (_, reply) = by_udp(&[server], message, timeout / TRIES as u32).pop()?;
+        if !message::is_truncated(&reply) {
+            return Some(reply);
+        }
+    }
+    by_tcp(&[server], message, timeout).pop().map(|(_, reply)| reply)
 }
 
 /// Sends the question to all servers over UDP, and repeats it to those that do not reply within `timeout`.
@@ -98,7 +114,7 @@ fn udp_socket(server: SocketAddr) -> Option<UdpSocket> {
 }
 
 fn read_datagram(socket: &UdpSocket, deadline: Instant) -> Option<Vec<u8>> {
-    let mut buffer = [0; DATAGRAM_MAX];
+    let mut buffer = [0; BUFFER_SIZE];
     socket.set_read_timeout(Some(time_left(deadline))).ok()?;
     let length = socket.recv(&mut buffer).ok()?;
     Some(buffer[..length].to_vec())

@@ -7,6 +7,8 @@
 use core::fmt;
 use core::net::IpAddr;
 
+use domain::base::Rtype;
+
 use super::compare::Comparison;
 use super::message::{A, AAAA, Data, HTTPS};
 use super::{DnsClient, Managed, managed};
@@ -76,7 +78,7 @@ impl DnsClient {
     }
 
     /// The addresses in the records of this type, at any of the servers. `None` if none answers with authority.
-    fn addresses_in(&mut self, comparison: &Comparison, name: &str, kind: u16) -> Option<Vec<IpAddr>> {
+    fn addresses_in(&mut self, comparison: &Comparison, name: &str, kind: Rtype) -> Option<Vec<IpAddr>> {
         let mut replies = self.ask(&comparison.answer.asked, name, kind);
         replies.retain(|(_, reply)| reply.is_authoritative);
         if replies.is_empty() {

@@ -7,6 +7,8 @@
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
+use domain::base::Rtype;
+
 use super::message::{A, AAAA, Reply};
 use super::spread::{RemovalAnswer, Spread};
 use super::{DnsClient, Managed, NameAnswer};
@@ -124,6 +126,6 @@ fn removed_addresses(config: &Config, why: &Why, app: &WhyApp) -> Vec<IpAddr> {
     addrs
 }
 
-fn kind_of(addr: IpAddr) -> u16 {
+fn kind_of(addr: IpAddr) -> Rtype {
     if addr.is_ipv4() { A } else { AAAA }
 }

@@ -397,9 +397,6 @@ fn a_server_that_hangs_or_is_gone_exits_with_75_in_time() {
 #[test]
 fn dynamic_updates_work_and_a_dry_run_of_them_changes_nothing() {
     const SECRET: &str = "cGljb3JlZCB0ZXN0IGtleSBvZiAzMiBieXRlcyE9PT0=";
-    if which("nsupdate").is_none() {
-        return skip("nsupdate is not installed; scripts/dev/setup does it");
-    }
     with_settings("dnsupdate=yes\nallow-dnsupdate-from=127.0.0.0/8\n", |pdns, shell| {
         for name in ["picored", "reader"] {
             let key = json!({"name": name, "algorithm": "hmac-sha256", "key": SECRET});

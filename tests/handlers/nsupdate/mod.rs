@@ -1,6 +1,7 @@
 //! Tests the `nsupdate` handler with a real BIND and a TSIG key.
 
 mod answers;
+mod faults;
 mod zones;
 
 use std::fs;
@@ -8,13 +9,12 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::support::bind::{self, SECRET, key};
-use crate::support::{
-    Folder, Server, Shell, called, code, executable, fail_at, failing, free_port, shells, skip, soon, stop,
-    text, which,
-};
+use crate::support::{Folder, Server, Shell, code, free_port, shells, skip, text, which};
 
 const ZONE: &str = "example.test";
 const NAME: &str = "www.example.test";
+const ALGORITHMS: [&str; 6] =
+    ["hmac-md5", "hmac-sha1", "hmac-sha224", "hmac-sha256", "hmac-sha384", "hmac-sha512"];
 
 #[test]
 fn records_follow_the_set_and_an_equal_set_writes_nothing() {
@@ -142,7 +142,7 @@ fn a_dry_run_prints_and_writes_nothing() {
         let before = bind.serial();
         let output = bind.handler(shell, "192.0.2.1").env("PICORED_DRY_RUN", "1").output().expect("starts");
         assert_eq!(code(&output), 0, "{}", text(&output));
-        assert!(text(&output).contains("update add www.example.test. 60 A 192.0.2.1"), "{}", text(&output));
+        assert!(text(&output).contains("www.example.test: would add A 192.0.2.1"), "{}", text(&output));
         assert_eq!(bind.serial(), before);
         assert!(bind.records("A").is_empty());
     });
@@ -243,157 +243,31 @@ fn a_wildcard_is_not_taken_for_the_records_of_the_name_itself() {
 }
 
 #[test]
-fn a_deletion_that_is_accepted_but_not_applied_exits_with_75() {
+fn a_ttl_that_the_server_limits_is_no_failure() {
     with_bind(|bind, shell| {
-        assert_eq!(code(&bind.handler(shell, "192.0.2.1").output().expect("starts")), 0);
-        let folder = bind.folder.path.join("bin");
-        fs::create_dir_all(&folder).expect("a folder");
-        let real = which("nsupdate").expect("nsupdate is installed with dig");
-        let loses = "commands=$(cat)\ncase $commands in *delete*) exit 0 ;; esac";
-        let script = format!("#!/bin/sh\n{loses}\necho \"$commands\" | {} \"$@\"\n", real.display());
-        executable(&folder.join("nsupdate"), &script);
-        let mut handler = bind.handler(shell, "");
-        handler.env("PATH", format!("{}:{}", folder.display(), shell.path())).env("DNS_ALLOW_EMPTY", "1");
-        let output = handler.output().expect("starts");
-        assert_eq!(code(&output), 75, "{}", text(&output));
-        assert!(text(&output).contains("still returns www.example.test A: 192.0.2.1"), "{}", text(&output));
-    });
-}
-
-/// Goal: the run ends soon after its update, because `picored uptime` counts DNS as changed only then.
-/// Method: count the programs that start after nsupdate. Their starts take nearly all of the time.
-#[test]
-fn only_four_programs_start_after_the_update_of_seven_names() {
-    with_bind(|bind, shell| {
-        let bin = Folder::public();
-        let log = bin.path.join("log");
-        for tool in ["awk", "dig", "grep", "head", "nsupdate", "sed", "sort", "tr"] {
-            let real = which(tool).expect("it is installed");
-            let script =
-                format!("#!/bin/sh\necho {tool} >>{}\nexec {} \"$@\"\n", log.display(), real.display());
-            executable(&bin.path.join(tool), &script);
-        }
-        let names = ["a", "b", "c", "d", "e", "f", "*.g"].map(|label| format!("{label}.eu.{ZONE}"));
-
-        for set in ["192.0.2.1 192.0.2.2 2001:db8::1 ::ffff:192.0.2.7", "192.0.2.1"] {
-            let mut handler = bind.handler(shell, set);
-            handler.env("DNS_ZONE", format!("eu.{ZONE}")).env("DNS_NAME", names.join(" "));
-            handler.env_remove("DNS_KEY_FILE").env("DNS_TSIG", format!("picored:{SECRET}"));
-            handler.env("PATH", format!("{}:{}", bin.path.display(), shell.path()));
+        let mut handler = bind.handler(shell, "192.0.2.1");
+        handler.env_remove("DNS_ZONE").env("DNS_NAME", "www.brief.example.test").env("DNS_TTL", "300");
+        for _ in 0..2 {
             let output = handler.output().expect("starts");
             assert_eq!(code(&output), 0, "{}", text(&output));
-
-            let started = fs::read_to_string(&log).expect("the log");
-            let later: Vec<&str> = started.lines().rev().take_while(|tool| *tool != "nsupdate").collect();
-            assert!(later.len() <= 4 && later.contains(&"dig"), "{}: {} {later:?}", shell.name, later.len());
         }
+        assert!(bind.dig("www.brief.example.test", "A", "+noall").contains("\t60\t"));
     });
 }
 
-/// The server has the right addresses for all names but one, or has them with another TTL.
 #[test]
-fn the_last_line_rests_on_what_the_server_returns_for_each_name() {
+fn each_algorithm_of_tsig_keygen_signs() {
     with_bind(|bind, shell| {
-        let bin = Folder::public();
-        let real = which("nsupdate").expect("nsupdate is installed with dig");
-        let run = |set: &str, edit: &str| {
-            let script = format!("#!/bin/sh\nsed '{edit}' | {} \"$@\"\n", real.display());
-            executable(&bin.path.join("nsupdate"), &script);
-            let mut handler = bind.handler(shell, set);
-            handler.env("DNS_NAME", format!("{ZONE} {NAME}"));
-            handler.env("PATH", format!("{}:{}", bin.path.display(), shell.path()));
+        for (number, algorithm) in ALGORITHMS.iter().enumerate() {
+            let mut handler = bind.handler(shell, &format!("192.0.2.1{number}"));
+            handler.env_remove("DNS_ZONE").env("DNS_NAME", "www.brief.example.test");
+            handler.env("DNS_KEY_FILE", bind.folder.file(algorithm));
             let output = handler.output().expect("starts");
-            (code(&output), text(&output))
-        };
-        assert_eq!(run("192.0.2.1 192.0.2.2", "").0, 0);
-
-        for set in ["192.0.2.1", "192.0.2.1 192.0.2.2 192.0.2.3"] {
-            let (exit, said) = run(set, "/ www/d");
-            assert!(exit == 75 && said.contains("still returns www.example.test A"), "{exit}: {said}");
-        }
-        let (exit, said) = run("192.0.2.1", "s/ 60 A/ 300 A/");
-        assert!(exit == 0 && said.contains("TTL 60 -> 300"), "{exit}: {said}");
-    });
-}
-
-/// dig lacks `-r` before BIND 9.11.6, as on Debian 10 and Ubuntu 18.04.
-#[test]
-fn a_dig_without_option_r_works_and_reads_no_digrc() {
-    with_bind(|bind, shell| {
-        let folder = bind.folder.path.join("bin");
-        fs::create_dir_all(&folder).expect("a folder");
-        let real = which("dig").expect("dig is installed");
-        let refuses = "case \" $* \" in *' -r '*) echo 'Invalid option: -r'; exit 1 ;; esac";
-        executable(&folder.join("dig"), &format!("#!/bin/sh\n{refuses}\nexec {} \"$@\"\n", real.display()));
-        bind.folder.write(".digrc", "+short\n");
-        let mut handler = bind.handler(shell, "192.0.2.1");
-        handler.env("PATH", format!("{}:{}", folder.display(), shell.path())).env("HOME", &bind.folder.path);
-        let output = handler.output().expect("starts");
-        assert_eq!(code(&output), 0, "{}", text(&output));
-        assert_eq!(bind.records("A"), ["192.0.2.1"]);
-    });
-}
-
-/// The query is answered, but the update is not. nsupdate then exits with 2, as it does for a refusal.
-#[test]
-fn a_server_that_hangs_between_question_and_update_exits_with_75() {
-    with_bind(|bind, shell| {
-        let folder = bind.folder.path.join("bin");
-        fs::create_dir_all(&folder).expect("a folder");
-        let real = which("nsupdate").expect("nsupdate is installed with dig");
-        let script = format!("#!/bin/sh\n{}exec {} \"$@\"\n", stop(bind.named.0.id()), real.display());
-        executable(&folder.join("nsupdate"), &script);
-        let mut handler = bind.handler(shell, "192.0.2.1");
-        handler.env("PATH", format!("{}:{}", folder.display(), shell.path()));
-        let output = handler.output().expect("starts");
-        bind.named.signal("CONT");
-        assert_eq!(code(&output), 75, "{}", text(&output));
-        assert!(text(&output).contains("timed out"), "{}", text(&output));
-    });
-}
-
-/// Goal: the operator can find out what a run changed before its timeout.
-///
-/// Method: nsupdate, or the query after it, does its work and then hangs. The whole group is signalled, as picored
-/// does it.
-#[test]
-fn a_terminated_run_reports_what_it_may_have_changed() {
-    with_bind(|bind, shell| {
-        for (program, said, set) in [
-            (
-                "nsupdate",
-                "the server may have applied this: www.example.test: would add A 192.0.2.1",
-                "192.0.2.1",
-            ),
-            ("dig", "Changes already made: www.example.test: added A 192.0.2.2", "192.0.2.1 192.0.2.2"),
-        ] {
-            let folder = bind.folder.path.join(program);
-            fs::create_dir_all(&folder).expect("a folder");
-            let real = which(program).expect("it is installed").display().to_string();
-            let is_late = if program == "dig" { "[ -e \"$0.told\" ]" } else { "true" };
-            let script = format!(
-                "#!/bin/sh\n{real} \"$@\"\ncode=$?\n{is_late} && {{ : >\"$0.late\"; sleep 60; }}\nexit $code\n"
-            );
-            executable(&folder.join(program), &script);
-            if program == "dig" {
-                let real = which("nsupdate").expect("it is installed").display().to_string();
-                let script = format!("#!/bin/sh\n{real} \"$@\" && : >\"${{0%/*}}/dig.told\"\n");
-                executable(&folder.join("nsupdate"), &script);
-            }
-            let mut handler = bind.handler(shell, set);
-            handler.env("PATH", format!("{}:{}", folder.display(), shell.path()));
-            std::os::unix::process::CommandExt::process_group(&mut handler, 0);
-            let run = handler.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("starts");
-            assert!(soon(|| folder.join(format!("{program}.late")).exists()), "{program}");
             assert!(
-                Command::new("sh")
-                    .args(["-c", &format!("kill -TERM -{}", run.id())])
-                    .status()
-                    .expect("sh")
-                    .success()
+                code(&output) == 0 && text(&output).contains("added A"),
+                "{algorithm}: {}",
+                text(&output)
             );
-            let output = run.wait_with_output().expect("it ends");
-            assert!(code(&output) == 75 && text(&output).contains(said), "{}: {}", shell.name, text(&output));
         }
     });
 }
@@ -420,9 +294,6 @@ fn wrong_settings_exit_with_78_and_name_the_setting() {
             ("DNS_TSIG", "nonsense"),
             ("DNS_TSIG", "md4:picored:c2VjcmV0"),
         ];
-        if which("dig").is_none() || which("nsupdate").is_none() {
-            return skip("dig or nsupdate is not installed; scripts/dev/setup does it");
-        }
         for (name, value) in settings {
             let mut handler = shell.handler("nsupdate");
             handler.env("DNS_SERVER", "127.0.0.1").env("DNS_ZONE", ZONE).env("DNS_NAME", NAME);
@@ -434,55 +305,6 @@ fn wrong_settings_exit_with_78_and_name_the_setting() {
     }
 }
 
-/// Each call of each tool fails in turn, as if memory were short. The records must then be the old or the new set,
-/// and the handler may report success only for the new one.
-#[test]
-fn a_failing_tool_causes_no_partial_set_and_no_false_success() {
-    let tools = ["awk", "dig", "grep", "head", "mktemp", "nsupdate", "sed", "sort", "tr"];
-    let (old, new) = ("192.0.2.1 2001:db8::1", "192.0.2.2 192.0.2.3");
-    with_bind(|bind, shell| {
-        if shell.name != "sh" {
-            return; // What fails is the same program in every shell.
-        }
-        let bin = failing(&tools);
-        let run = |set: &str, settings: &[(&str, String)]| {
-            let mut handler = bind.handler(shell, set);
-            let told = settings.iter().map(|(name, value)| (*name, value.as_str()));
-            let output = handler.envs(told).output().expect("the handler starts");
-            (code(&output), text(&output))
-        };
-        let there = || [bind.records("A"), bind.records("AAAA")];
-        run(old, &[]);
-        let before = there();
-        run(new, &[]);
-        let after = there();
-        let mut failed = 0;
-        // Once with a change, and once with nothing to do.
-        for (set, was) in [(old, &before), (new, &after)] {
-            run(set, &[]);
-            let calls = Folder::public();
-            assert_eq!(run(new, &fail_at(usize::MAX, &bin, &calls)).0, 0);
-            let mut now = there();
-            for at in 0..called(&calls) {
-                if now != *was {
-                    run(set, &[]);
-                }
-                let serial = bind.serial();
-                let (exit, output) = run(new, &fail_at(at, &bin, &Folder::public()));
-                now = there();
-                assert!(exit == 75 || (exit == 0 && now == after), "call {at} ends with {exit}: {output}");
-                assert!([&before, &after].contains(&&now), "call {at}: {now:?}, {output}");
-                assert!(
-                    set == old || bind.serial() == serial,
-                    "call {at}: an equal set was written: {output}"
-                );
-                failed += usize::from(exit != 0);
-            }
-        }
-        assert!(failed > 30, "{failed} failed");
-    });
-}
-
 // --- helpers ---------------------------------------------------------------------------------------
 
 /// A private BIND on a high port of 127.0.0.1, with one zone and one key. It is killed when dropped.
@@ -492,19 +314,17 @@ struct Bind {
     named: Server,
 }
 
-/// Runs `test` with a fresh server for each shell.
+/// Runs `test` with a fresh server. The script only starts `picored-dns`, so one shell is enough.
 fn with_bind(test: impl Fn(&Bind, &Shell)) {
-    for shell in shells() {
-        let Some(bind) = Bind::start() else {
-            return skip("named, dig or nsupdate is not installed; scripts/dev/setup does it");
-        };
-        test(&bind, &shell);
-    }
+    let Some(bind) = Bind::start() else {
+        return skip("named or dig is not installed; scripts/dev/setup does it");
+    };
+    test(&bind, &shells()[0]);
 }
 
 impl Bind {
     fn start() -> Option<Bind> {
-        which("named").and(which("dig")).and(which("nsupdate"))?;
+        which("named").and(which("dig"))?;
         // Retry, because another process may take the port before named binds it.
         (0..3).find_map(|_| Bind::start_once()).or_else(|| panic!("named does not start"))
     }
@@ -520,7 +340,7 @@ impl Bind {
              www.v4 CNAME v4\n*.wild CNAME wild\n\
              far NS ns.far\nns.far A 192.0.2.53\n",
         );
-        for file in ["near", "eu"] {
+        for file in ["near", "eu", "brief"] {
             folder.write(file, "$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A 127.0.0.1\n");
         }
         let zones = format!(
@@ -532,6 +352,17 @@ impl Bind {
                    grant picored name www.to.{ZONE} A AAAA; grant picored name www.at.{ZONE} A AAAA; }}; }};
                  zone \"near.{ZONE}\" {{ type primary; file \"{path}/near\"; }};
                  zone \"eu.{ZONE}\" {{ type primary; file \"{path}/eu\"; allow-update {{ key picored; }}; }};\n"
+        );
+        let (mut keys, mut allowed) = (String::new(), "key picored;".to_owned());
+        for algorithm in ALGORITHMS {
+            let text =
+                key(algorithm, SECRET).replace("algorithm hmac-sha256", &format!("algorithm {algorithm}"));
+            folder.write(algorithm, &text);
+            keys += &text;
+            allowed += &format!("key {algorithm};");
+        }
+        let zones = format!(
+            "{keys}{zones}zone \"brief.{ZONE}\" {{ type primary; file \"{path}/brief\"; max-zone-ttl 60; allow-update {{ {allowed} }}; }};"
         );
         let log = fs::File::create(folder.path.join("named.log")).expect("a log");
         let mut command = bind::command(&folder, ([127, 0, 0, 1], port).into(), &zones);

@@ -31,8 +31,10 @@ fn dns_is_right_after_each_step() {
     assert!(code == 0 && said.contains("down on par1"), "{said}");
     net.at("par1").run("nginx");
 
-    // The upgrade.
+    // The upgrade. An edited handler keeps the files that it needs.
+    net.at("nyc1").run("echo '# mine' >>/etc/picored/handlers/nsupdate");
     deploy(desk, "");
+    net.at("nyc1").run("tail -n 1 /etc/picored/handlers/nsupdate | grep mine && picored test-handler dns");
     let sum = desk.run("sha256sum </srv/picored/target/static/picored-x86_64");
     for server in SERVERS[..3].iter().map(|name| net.at(name)) {
         assert_eq!(server.run("sha256sum </proc/$(pgrep -of '[_]_daemon')/exe"), sum);

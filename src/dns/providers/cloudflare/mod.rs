@@ -14,26 +14,21 @@ use serde::de::DeserializeOwned;
 
 use super::pages::{Page, read_names};
 use crate::dns::api::{Api, ApiAnswer};
-use crate::dns::environment::Environment;
+use crate::dns::context::Context;
 use crate::dns::error::{Error, Result};
 use crate::dns::http::Method;
 use crate::dns::plan::{RecordStep, WritePlan};
-use crate::dns::profile::{ExistingTtl, Lookup, Profile};
+use crate::dns::profile::{ApiProfile, ExistingTtl, Lookup, Profile};
 use crate::dns::records::{Record, Zone};
-use crate::dns::settings::{Settings, consists_of, quoted};
+use crate::dns::settings::{consists_of, quoted};
 use crate::dns::update::{Provider, Update};
 use json::{ApiRecord, List, SuccessFlag, reasons};
 
 pub const PROFILE: Profile = Profile {
     name: "cloudflare",
     title: "the Cloudflare API",
-    reasons,
-    url_setting: "CLOUDFLARE_URL",
-    default_url: "https://api.cloudflare.com/client/v4",
-    needs_https: true,
+    server_setting: "CLOUDFLARE_URL",
     token_setting: "CLOUDFLARE_API_TOKEN",
-    authorization: ("Authorization", "Bearer "),
-    token_advice: "Check that CLOUDFLARE_API_TOKEN is valid, has DNS / Edit for this zone, and may be used from this address.",
     zone_advice: "Give the token Zone / Zone / Read and Zone / DNS / Edit for the zone, or set DNS_ZONE and CLOUDFLARE_ZONE_ID.",
     default_ttl: 60,
     ttl_range: 30..=86_400,
@@ -45,26 +40,31 @@ pub const PROFILE: Profile = Profile {
     has_proxy: true,
 };
 
+const API: ApiProfile = ApiProfile {
+    reasons,
+    default_url: "https://api.cloudflare.com/client/v4",
+    needs_https: true,
+    authorization: ("Authorization", "Bearer "),
+    token_advice: "Check that CLOUDFLARE_API_TOKEN is valid, has DNS / Edit for this zone, and may be used from this address.",
+};
+
 struct Cloudflare<'a> {
-    api: &'a Api<'a>,
+    api: Api<'a>,
     /// The setting `CLOUDFLARE_ZONE_ID`.
     zone_id: Option<String>,
 }
 
 /// Checks the settings that only Cloudflare has, and returns the adapter.
-pub fn connect<'a>(
-    api: &'a Api<'a>,
-    settings: &Settings,
-    environment: &Environment,
-) -> Result<Box<dyn Provider + 'a>> {
-    let zone_id = environment.get("CLOUDFLARE_ZONE_ID");
+pub fn connect(context: Context<'_>) -> Result<Box<dyn Provider + '_>> {
+    let api = Api::new(&API, context)?;
+    let zone_id = context.environment.get("CLOUDFLARE_ZONE_ID");
 
     match zone_id {
         Some(id) if !is_id(id) => Err(Error::setting(format!(
             "CLOUDFLARE_ZONE_ID must be the 32 letters and digits from the zone's overview page, not {}",
             quoted(id)
         ))),
-        Some(_) if settings.zone.is_none() => Err(Error::setting(
+        Some(_) if context.settings.zone.is_none() => Err(Error::setting(
             "CLOUDFLARE_ZONE_ID is for one zone and needs DNS_ZONE. Leave out both, and each name finds its own zone",
         )),
         _ => Ok(Box::new(Cloudflare { api, zone_id: zone_id.map(Into::into) })),

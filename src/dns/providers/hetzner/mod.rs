@@ -9,12 +9,11 @@ mod write;
 
 use super::pages::{Page, all_zones, read_names};
 use crate::dns::api::Api;
-use crate::dns::environment::Environment;
+use crate::dns::context::Context;
 use crate::dns::error::{Error, Result};
 use crate::dns::plan::{WantedRecords, WritePlan};
-use crate::dns::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
+use crate::dns::profile::{ApiProfile, ExistingTtl, Lookup, Profile, TTL_MAX};
 use crate::dns::records::{Family, Record, Zone};
-use crate::dns::settings::Settings;
 use crate::dns::update::{Provider, Update};
 use crate::tools::lookup::limits::HETZNER_RECORDS_MAX as RECORDS_MAX;
 use json::{RecordSets, Zones, has_next, reasons};
@@ -23,13 +22,8 @@ use json::{RecordSets, Zones, has_next, reasons};
 pub const PROFILE: Profile = Profile {
     name: "hetzner",
     title: "the Hetzner API",
-    reasons,
-    url_setting: "HETZNER_URL",
-    default_url: "https://api.hetzner.cloud/v1",
-    needs_https: true,
+    server_setting: "HETZNER_URL",
     token_setting: "HETZNER_API_TOKEN",
-    authorization: ("Authorization", "Bearer "),
-    token_advice: "Check that HETZNER_API_TOKEN is a read and write token from the Hetzner Console, not the old DNS Console.",
     zone_advice: "Is the zone in the project of HETZNER_API_TOKEN?",
     default_ttl: 60,
     ttl_range: 60..=TTL_MAX,
@@ -43,10 +37,19 @@ pub const PROFILE: Profile = Profile {
     has_proxy: false,
 };
 
-struct Hetzner<'a>(&'a Api<'a>);
+const API: ApiProfile = ApiProfile {
+    reasons,
+    default_url: "https://api.hetzner.cloud/v1",
+    needs_https: true,
+    authorization: ("Authorization", "Bearer "),
+    token_advice: "Check that HETZNER_API_TOKEN is a read and write token from the Hetzner Console, not the old DNS Console.",
+};
+
+struct Hetzner<'a>(Api<'a>);
 
 /// Creates the adapter, without sending anything.
-pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
+pub fn connect(context: Context<'_>) -> Result<Box<dyn Provider + '_>> {
+    let api = Api::new(&API, context)?;
     Ok(Box::new(Hetzner(api)))
 }
 
@@ -78,7 +81,7 @@ impl Provider for Hetzner<'_> {
 
     fn write(&self, update: &mut Update<'_>, plan: &WritePlan) -> Result<()> {
         let writes = write::writes(plan, update.task.wanted);
-        actions::carry_out(self.0, update, writes)
+        actions::carry_out(&self.0, update, writes)
     }
 
     fn test_token(&self, update: &Update<'_>) -> Result<String> {

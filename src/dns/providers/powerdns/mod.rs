@@ -10,12 +10,12 @@ mod write;
 use std::sync::RwLock;
 
 use crate::dns::api::Api;
-use crate::dns::environment::Environment;
+use crate::dns::context::Context;
 use crate::dns::error::{Error, Result};
 use crate::dns::plan::WritePlan;
-use crate::dns::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
+use crate::dns::profile::{ApiProfile, ExistingTtl, Lookup, Profile, TTL_MAX};
 use crate::dns::records::{Record, RecordData, Zone, normal};
-use crate::dns::settings::{Settings, consists_of, quoted};
+use crate::dns::settings::{consists_of, quoted};
 use crate::dns::update::{Provider, Update};
 use json::{ListedZone, ZoneContents, reasons};
 
@@ -23,14 +23,8 @@ use json::{ListedZone, ZoneContents, reasons};
 pub const PROFILE: Profile = Profile {
     name: "powerdns",
     title: "the PowerDNS API",
-    reasons,
-    url_setting: "POWERDNS_URL",
-    default_url: "http://127.0.0.1:8081",
-    // The web server that is built into PowerDNS has no TLS.
-    needs_https: false,
+    server_setting: "POWERDNS_URL",
     token_setting: "POWERDNS_API_KEY",
-    authorization: ("X-API-Key", ""),
-    token_advice: "Is POWERDNS_API_KEY the api-key of pdns.conf?",
     zone_advice: "Is POWERDNS_URL the zone's primary server?",
     default_ttl: 60,
     ttl_range: 0..=TTL_MAX,
@@ -43,8 +37,17 @@ pub const PROFILE: Profile = Profile {
     has_proxy: false,
 };
 
+const API: ApiProfile = ApiProfile {
+    reasons,
+    default_url: "http://127.0.0.1:8081",
+    // The web server that is built into PowerDNS has no TLS.
+    needs_https: false,
+    authorization: ("X-API-Key", ""),
+    token_advice: "Is POWERDNS_API_KEY the api-key of pdns.conf?",
+};
+
 struct PowerDns<'a> {
-    api: &'a Api<'a>,
+    api: Api<'a>,
     /// The beginning of every request's path, such as `/api/v1/servers/localhost`.
     base: String,
     /// Keeps writes from overlapping where that matters. If PowerDNS stores its zones in SQLite, one of two overlapping
@@ -55,12 +58,9 @@ struct PowerDns<'a> {
 }
 
 /// Creates the adapter and checks `POWERDNS_SERVER_ID`, without sending anything.
-pub fn connect<'a>(
-    api: &'a Api<'a>,
-    _: &Settings,
-    environment: &Environment,
-) -> Result<Box<dyn Provider + 'a>> {
-    let server = environment.get("POWERDNS_SERVER_ID").unwrap_or("localhost");
+pub fn connect(context: Context<'_>) -> Result<Box<dyn Provider + '_>> {
+    let api = Api::new(&API, context)?;
+    let server = context.environment.get("POWERDNS_SERVER_ID").unwrap_or("localhost");
     if !consists_of(server, "._-") {
         return Err(Error::setting(format!("POWERDNS_SERVER_ID must be a name, not {}", quoted(server))));
     }

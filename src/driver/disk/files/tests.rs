@@ -124,8 +124,8 @@ fn root_refuses_a_script_that_sources_a_writable_file() {
     folder.set_mode("dns-api-2.sh", 0o646);
     let said = why(&path).expect("refused");
     assert!(said.contains("dns-api-2.sh can be written by others (mode 0646)"), "{said}");
-    let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers/nsupdate");
-    // An edited handler of version 0.2 names only the first, and a link has none beside it.
+    let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers/hosts");
+    // An edited handler names only the first, and a link has none beside it.
     let edited = folder.file("edited", "#!/bin/sh\n. outer.sh\n", 0o755);
     let parts =
         [folder.file("outer.sh", "#!/bin/sh\n. inner.sh\n", 0o644), folder.file("inner.sh", "", 0o644)];
@@ -137,7 +137,7 @@ fn root_refuses_a_script_that_sources_a_writable_file() {
     std::os::unix::fs::symlink(&shipped, edited.with_file_name("link")).unwrap();
     assert_eq!(
         sourced_files(&edited.with_file_name("link")),
-        ["addresses-1.sh", "dns-zones-1.sh"].map(|name| shipped.with_file_name(name))
+        ["addresses-1.sh", "file-1.sh"].map(|name| shipped.with_file_name(name))
     );
 }
 
