@@ -91,12 +91,11 @@ mod parsers {
 
     use crate::agent::state::Saved;
     use crate::config::Config;
-    use crate::driver::disk::Disk;
     use crate::driver::disk::files::{self, LoadError};
 
     #[inline(never)]
-    pub fn config(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
-        files::load_from(path, disk)
+    pub fn config(path: &Path) -> Result<Config, LoadError> {
+        files::load(path)
     }
 
     #[inline(never)]

@@ -2,16 +2,12 @@
 //!
 //! The child prints the result in the *packed* form (`encoding/packed.rs`), which only the same build can read. If the child
 //! fails at start-up, the daemon runs the parser itself. That works just as well, but takes more memory.
-//!
-//! At a reload, the child may be another build, whose packed form the daemon cannot read. It then prints a *recording*: the
-//! results of its file reads. The daemon parses those itself, and so still does not touch the disk.
 
 use core::time::Duration;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::children::{ChildCommand, output_of};
-use super::disk::Disk;
 use super::disk::files::{LoadError, LoadErrorKind};
 use super::log;
 use crate::agent::VERSION;
@@ -26,7 +22,7 @@ const PARSING_MAX: Duration = Duration::from_secs(5);
 /// resident in every daemon.
 #[derive(Clone, Copy)]
 pub struct Parsers {
-    pub config: fn(&Path, &mut Disk) -> Result<Config, LoadError>,
+    pub config: fn(&Path) -> Result<Config, LoadError>,
     pub state: fn(&str) -> Result<Saved, String>,
 }
 
@@ -49,7 +45,7 @@ impl Parsers {
     pub fn load_config(self, path: &Path) -> Result<Config, LoadError> {
         match ask_child::<Config>(ChildCommand::parse_config(path)) {
             Some(config) => Ok(config),
-            None => (self.config)(path, &mut Disk::Direct),
+            None => (self.config)(path),
         }
     }
 
@@ -58,26 +54,21 @@ impl Parsers {
         ask_child::<Result<Saved, String>>(ChildCommand::parse_state(text))
             .unwrap_or_else(|| (self.state)(text))
     }
-
-    /// Reads the output of [`ChildCommand::read`], without touching the disk.
-    pub fn new_config(self, path: &Path, output: &[u8]) -> Result<NewConfig, LoadError> {
-        if let Some(loaded) = packed::read::<Result<NewConfig, LoadErrorKind>>(output) {
-            return loaded.map_err(|kind| LoadError { path: path.into(), kind });
-        }
-
-        // The child may be another build of picored, so it has printed a recording.
-        let mut recording = Disk::replay(output);
-        let config = (self.config)(path, &mut recording)?;
-        // In a replay, the result of the child's test comes from the recording, so the open log's path is not needed.
-        Ok(NewConfig::try_log(config, "", &mut recording))
-    }
 }
 
 impl NewConfig {
+    /// Reads the output of [`ChildCommand::read`] for the file at `path`.
+    pub fn unpack(path: &Path, output: &[u8]) -> Result<Self, LoadError> {
+        let replaced = "it cannot be loaded, because picored's program was replaced; run `picored restart`";
+        packed::read::<Result<Self, LoadErrorKind>>(output)
+            .unwrap_or_else(|| Err(LoadErrorKind::Unreadable(replaced.into())))
+            .map_err(|kind| LoadError { path: path.into(), kind })
+    }
+
     /// Tests whether the log file that `config` names can be opened, and keeps any error in `log_problem`. The test is
     /// skipped if that file is `open_log`, the one already in use.
-    pub fn try_log(config: Config, open_log: &str, disk: &mut Disk) -> Self {
-        let log_problem = log::try_file(config.log.file.as_deref(), open_log, disk).err();
+    pub fn try_log(config: Config, open_log: &str) -> Self {
+        let log_problem = log::try_file(config.log.file.as_deref(), open_log).err();
         Self { config, log_problem }
     }
 }

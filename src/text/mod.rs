@@ -24,6 +24,11 @@ pub use width::{columns, width};
 
 pub const ELLIPSIS: &str = "…";
 
+/// The text without the byte order mark with which some editors begin a file.
+pub fn without_bom(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}')
+}
+
 /// At most `max` bytes of `text`, cut between characters.
 pub fn cut(text: &str, max: usize) -> &str {
     &text[..text.floor_char_boundary(max)]

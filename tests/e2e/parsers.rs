@@ -57,48 +57,17 @@ fn a_configuration_that_only_the_daemon_can_open_is_read() {
 
 /// Without /proc, the child of a reload is the program on disk. Only the daemon's own build may pack the result.
 #[test]
-fn a_reload_gives_the_same_answers_after_the_program_was_replaced() {
-    let mut usual = Daemon::new("n1", json!({}));
-    let mut upgraded = Daemon::new("n1", json!({}));
-    let script = "if [ \"$2\" = read ]; then \"$real\" \"$@\" | tee printed; exit; fi";
-    let Some(command) = with_children_through(&upgraded, script) else { return };
-    usual.start();
-    upgraded.start_as(command);
+fn a_reload_asks_for_a_restart_after_the_program_was_replaced() {
+    let mut daemon = Daemon::new("n1", json!({}));
+    let Some(command) = with_children_through(&daemon, ":") else { return };
+    daemon.start_as(command);
+    assert!(reload_with(&daemon, &json!({ "tags": { "dc": "fra" } })).contains("applied changes to tags"));
 
-    let has_printed_the_text = || {
-        let printed = fs::read(upgraded.folder.file("printed")).expect("a child has run");
-        String::from_utf8_lossy(&printed).contains("\"node\": \"n1\"")
-    };
-    assert!(upgraded.run(&["reload"]).status.success());
-    assert!(!has_printed_the_text());
-
-    let new_program = upgraded.folder.script("new", &upgraded.folder.read("trampoline"));
-    fs::rename(new_program, upgraded.folder.file("trampoline")).expect("own folder");
-
-    let edits = [
-        (json!({ "tags": { "dc": "fra" } }), "tags"),
-        (json!({ "tgas": {} }), "1 problem, nothing was changed"),
-        (json!({ "log": { "file": "/dev/null/log" } }), "log.file: /dev/null/log cannot be opened"),
-    ];
-    for (edit, expected) in edits {
-        let answer = reload_with(&usual, &edit);
-        assert!(answer.contains(expected), "{answer}");
-        assert_eq!(reload_with(&upgraded, &edit), answer);
-        assert!(has_printed_the_text());
-    }
-    assert_eq!([usual.tag("n1", "dc"), upgraded.tag("n1", "dc")], ["fra", "fra"]);
-}
-
-/// Version 0.9 does not name its build. It runs the new program if it has no /proc.
-#[test]
-fn an_old_daemon_gets_a_recording() {
-    let daemon = Daemon::new("n1", json!({}));
-    let text = daemon.folder.read("picored.json");
-    let first_record = [b"+", &text.len().to_ne_bytes()[..], text.as_bytes()].concat();
-
-    let mut command = Command::new(picored());
-    command.args(["__store", "read"]).arg(daemon.config_path()).arg("");
-    assert!(command.output().expect("it was built").stdout.starts_with(&first_record));
+    let new_program = daemon.folder.script("new", &daemon.folder.read("trampoline"));
+    fs::rename(new_program, daemon.folder.file("trampoline")).expect("own folder");
+    let answer = reload_with(&daemon, &json!({ "tags": { "dc": "par" } }));
+    assert!(answer.contains("run `picored restart`"), "{answer}");
+    assert_eq!(daemon.tag("n1", "dc"), "fra");
 }
 
 /// Returns a node whose state file says that it is in maintenance.

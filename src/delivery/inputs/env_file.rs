@@ -8,6 +8,7 @@
 //! This is Docker's `--env-file` format, plus the outer quotes of a shell or systemd's `EnvironmentFile`. A line gets a
 //! warning if a shell or systemd would read a different value from it.
 
+use crate::text::without_bom;
 use std::collections::BTreeSet;
 
 /// Environment variables, as pairs of name and value.
@@ -30,7 +31,7 @@ const BAD_NAME: &str = "names of variables are letters, digits and _, and do not
 pub fn read(text: &str) -> Contents {
     let mut contents = Contents::default();
     let mut names = BTreeSet::new();
-    for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+    for (index, line) in without_bom(text).lines().enumerate() {
         let line = line.trim();
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;

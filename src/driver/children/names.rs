@@ -32,13 +32,11 @@ pub const STORE: &str = "__store";
 /// in use. `PROGRAM` is the path through which the child was started, and `BUILD` identifies the daemon's build.
 ///
 /// If `PROGRAM` is still that build, the child prints the parsed configuration, in a form that only the same build can
-/// read. Otherwise it prints a *recording*, which is the raw results of its file reads ([`crate::driver::disk`]), and
-/// the daemon parses those itself.
+/// read. Otherwise it prints nothing.
 pub const READ: &str = "read";
 /// `__store try log|state FILE` opens the file, to find out whether its disk hangs.
 pub const TRY: &str = "try";
-/// `__store secrets FILE` reads a handler's secrets, and prints the file's text or the error as a recording (see
-/// [`READ`]).
+/// `__store secrets FILE` reads a handler's secrets, and prints the file's text or the error, packed.
 pub const SECRETS: &str = "secrets";
 /// `__store keys FILE` replaces the key file. Stdin has the new keys, a NUL, and the keys expected in the file.
 pub const KEYS: &str = "keys";

@@ -23,7 +23,6 @@ pub use log::Level;
 use log::LevelFilter;
 
 use super::disk::files::reason;
-use super::disk::{Answer, Disk};
 use super::os::clock;
 use crate::agent::{LogEvent, log_head};
 use crate::config;
@@ -105,17 +104,12 @@ fn install(config: &config::Log, new: Lines) {
 }
 
 /// Checks that a reload can switch to the log `file`, by opening it. That is skipped if it is `opened`, the file
-/// already in use, whose disk may hang. On success, the answer is an empty text.
-pub fn try_file(file: Option<&str>, opened: &str, disk: &mut Disk) -> Answer {
-    disk.ask(|| {
-        if let Some(path) = file
-            && path != opened
-        {
-            LogFile::open(Path::new(path), u64::MAX)
-                .map_err(|error| format!("{path} cannot be opened: {error}"))?;
-        }
-        Ok(String::new())
-    })
+/// already in use, whose disk may hang.
+pub fn try_file(file: Option<&str>, opened: &str) -> Result<(), String> {
+    let Some(path) = file.filter(|path| *path != opened) else { return Ok(()) };
+    LogFile::open(Path::new(path), u64::MAX)
+        .map(drop)
+        .map_err(|error| format!("{path} cannot be opened: {error}"))
 }
 
 /// Returns the path of the log file in use. `None` means that there is none, or that it could not be opened.

@@ -85,7 +85,7 @@ impl Driver {
             }
             ReadRequest::Restart => {
                 let result = output.and_then(|output| {
-                    let loaded = self.reader.parsers.new_config(&self.reader.path, output);
+                    let loaded = NewConfig::unpack(&self.reader.path, output);
                     loaded.map(drop).map_err(|failure| failure.text(""))
                 });
                 self.restart_for_address(now, result);
@@ -97,7 +97,7 @@ impl Driver {
     /// first, so that a failed reload changes nothing.
     fn changes_in(&mut self, output: &[u8]) -> Result<Box<Reload>, String> {
         let path = &self.reader.path;
-        let loaded = self.reader.parsers.new_config(path, output);
+        let loaded = NewConfig::unpack(path, output);
         let NewConfig { config, log_problem } =
             loaded.map_err(|failure| failure.text(", nothing was changed"))?;
         if let Some(why) = log_problem {

@@ -8,8 +8,9 @@ use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::{Run, RunId};
 use crate::driver::Driver;
 use crate::driver::children::{ChildCommand, DiskJob, OutputFilter};
-use crate::driver::disk::{Disk, whole_output};
+use crate::driver::disk::whole_output;
 use crate::driver::log::{self, Level};
+use crate::encoding::packed;
 use crate::time::Instant;
 
 /// The runs that wait for their secrets, and what is known about each handler's `env_file`.
@@ -46,10 +47,9 @@ impl Preparing {
 
 /// Parses the `env_file` that a child has read. A single invalid line is an error.
 fn parse_env_file(path: &str, result: DiskResult<'_>) -> Result<Variables, String> {
-    let recording = whole_output(result).map_err(|why| format!("{path}: {why}"))?;
-    // The child has printed the text of the file, or its error, as one recorded result. Replaying decodes that, and never
-    // calls the closure.
-    let text = Disk::replay(recording).ask(|| Err(String::new()))?;
+    let output = whole_output(result).map_err(|why| format!("{path}: {why}"))?;
+    let text =
+        packed::read::<Result<String, String>>(output).ok_or("the process that reads the file failed")??;
     let contents = env_file::read(&text);
     match contents.wrong.first() {
         None => Ok(contents.variables),

@@ -13,6 +13,7 @@ use crate::driver::disk::files::head_of;
 use crate::driver::os::console::without_number;
 use crate::encoding::json;
 use crate::limits::CONFIG_FILE_MAX;
+use crate::text::without_bom;
 
 /// The paths that identify a configuration's daemon.
 pub struct DaemonPaths {
@@ -27,8 +28,7 @@ pub struct DaemonPaths {
 pub fn named(config: &Path) -> DaemonPaths {
     let bytes = head_of(config, CONFIG_FILE_MAX).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
-    // Some editors begin a file with a byte order mark.
-    let text = text.trim_start_matches('\u{feff}');
+    let text = without_bom(&text);
     let found = json::read::<Value>(text).ok().filter(Value::is_object);
     let path = |key: &str, default: &str| {
         let value = match &found {
@@ -56,7 +56,8 @@ pub fn require_config(config: &Path) -> Result<(), String> {
         return Err(if metadata.is_dir() { "is a directory" } else { "is not a regular file" }.into());
     }
     let head = head_of(config, CONFIG_FILE_MAX).map_err(reason)?;
-    let text = head.trim_prefix("\u{feff}".as_bytes()).trim_ascii_start();
+    let head = String::from_utf8_lossy(&head);
+    let text = without_bom(&head).trim_ascii_start().as_bytes();
     let hint = match text {
         [b'{', ..] => return Ok(()),
         [b'#', ..] | [b'/', b'/' | b'*', ..] => ", and JSON has no comments (see `picored check-config`)",

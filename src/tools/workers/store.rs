@@ -1,9 +1,6 @@
 //! `picored __store …`: reads and writes files for the daemon.
 //!
 //! The first argument names the task, and [`run`] lists them. If it names none, the task is to write the state file.
-//!
-//! A read goes through [`Disk::Noted`], which records the result of each file access. These records are the *notes*,
-//! which this child prints. The daemon can then run the same code on the notes, and so never touches the disk itself.
 
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
@@ -17,7 +14,7 @@ use crate::config::keys;
 use crate::driver::children::{KEYS, READ, SECRETS, TRY};
 use crate::driver::disk::paths::HISTORY;
 use crate::driver::disk::statefile::StateFile;
-use crate::driver::disk::{Disk, files, keyfile, lock};
+use crate::driver::disk::{files, keyfile, lock};
 use crate::driver::log::logfile::{LogFile, is_pipe};
 use crate::driver::log::logwriter::{self, LOG};
 use crate::driver::os::console::print;
@@ -45,9 +42,7 @@ pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
         // Read one file of secrets.
         Some(SECRETS) => {
             let path = args.next().unwrap_or_default();
-            let mut disk = Disk::Noted(Vec::new());
-            let _ = disk.ask(|| files::read_secret(&path.to_string_lossy()));
-            return print_notes(disk);
+            return print_bytes(&packed::write(&files::read_secret(&path.to_string_lossy())));
         }
         // Write the history of uptime, or answer a peer's request for it.
         Some(HISTORY) => return history::run(args),
@@ -73,29 +68,18 @@ fn try_file(mut args: impl Iterator<Item = OsString>) {
 /// path of picored's program, and a text that identifies the daemon's build.
 ///
 /// If the program is still that build, this prints the parsed configuration in a binary (*packed*) form. After an
-/// upgrade, the running daemon might misread that form. It then gets the notes instead, and parses the configuration
-/// itself.
+/// upgrade, the running daemon might misread that form. It then gets nothing.
 fn read(mut args: impl Iterator<Item = OsString>) -> u8 {
     let mut word = || args.next().unwrap_or_default();
     let (path, open_log) = (PathBuf::from(word()), word());
     let (program, daemon_build) = (PathBuf::from(word()), word());
-
-    let mut disk = Disk::Noted(Vec::new());
-    // If the configuration names another log file, `try_log` tests that it can be opened.
-    let loaded = files::load_from(&path, &mut disk)
-        .map(|config| NewConfig::try_log(config, &open_log.to_string_lossy(), &mut disk))
-        .map_err(|error| error.kind);
-
-    let is_same_build = build_of(&program).is_some_and(|build| *build == *daemon_build);
-    if is_same_build { print_bytes(&packed::write(&loaded)) } else { print_notes(disk) }
-}
-
-/// Prints the recording of the files that were read, which the daemon replays instead of reading them itself.
-fn print_notes(disk: Disk) -> u8 {
-    match disk {
-        Disk::Noted(notes) => print_bytes(&notes),
-        _ => 1,
+    if build_of(&program).is_none_or(|build| *build != *daemon_build) {
+        return 0;
     }
+
+    // If the configuration names another log file, `try_log` tests that it can be opened.
+    let loaded = files::load(&path).map(|config| NewConfig::try_log(config, &open_log.to_string_lossy()));
+    print_bytes(&packed::write(&loaded.map_err(|error| error.kind)))
 }
 
 /// Prints the bytes, and returns the exit code.

@@ -10,6 +10,7 @@ use crate::dns::error::{Error, Result};
 use crate::dns::records::normal;
 use crate::dns::settings::{is_host_name, quoted};
 use crate::driver::disk::files::{head_of, reason};
+use crate::text::without_bom;
 use crate::wire::base64;
 
 /// The longest secret, in characters of Base64.
@@ -70,7 +71,7 @@ impl Key {
 
     /// Reads `key "NAME" { algorithm ALGORITHM; secret "SECRET"; };`.
     fn of_file(text: &str) -> core::result::Result<Self, String> {
-        let words = words_of(text);
+        let words = words_of(without_bom(text));
         let is = |word: &str, keyword| word.eq_ignore_ascii_case(keyword);
         match words[..] {
             [key, name, first, algorithm, second, secret] | [key, name, second, secret, first, algorithm]
@@ -117,7 +118,7 @@ fn mac<H: EagerHash>(secret: &[u8], message: &[u8]) -> Vec<u8> {
 
 /// The words and quoted texts of a file in the syntax of named.conf, without its punctuation and its three kinds of comment.
 fn words_of(mut text: &str) -> Vec<&str> {
-    let is_separator = |c: char| c.is_whitespace() || "{};\u{feff}".contains(c);
+    let is_separator = |c: char| c.is_whitespace() || "{};".contains(c);
     let mut words = Vec::new();
     loop {
         text = text.trim_start_matches(is_separator);

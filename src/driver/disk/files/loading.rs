@@ -2,9 +2,6 @@
 //!
 //! A program is *unsafe* if picored runs as root and another user could change it. It is *unusable* if it cannot be run,
 //! for example because it is missing.
-//!
-//! Every read goes through [`Disk::ask`]. That lets a child process record the results, and the daemon replay them
-//! without touching the disk. The replay returns them one after the other, so it must call `ask` in the same order.
 
 use core::net::IpAddr;
 use std::fs;
@@ -16,7 +13,6 @@ use super::own_address::current_address;
 use super::programs::{ProgramFlaw, inspect_configured};
 use super::reading::{host_name, read_bounded, read_config, read_secret};
 use crate::config::{Config, Problem, Server, fold};
-use crate::driver::disk::Disk;
 use crate::driver::net::advertise;
 use crate::limits::STATE_FILE_MAX;
 use crate::membership::Target;
@@ -27,12 +23,7 @@ use crate::migrations;
 /// A program that is unsafe for root is an error. A missing program is only a note, because it may be
 /// installed later. `check-config` is stricter.
 pub fn load(path: &Path) -> Result<Config, LoadError> {
-    load_from(path, &mut Disk::Direct)
-}
-
-/// Like [`load`], but reads through `disk`.
-pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
-    let (mut config, [unsafe_programs, unusable_programs]) = load_parts_from(path, disk, &read_secret)?;
+    let (mut config, [unsafe_programs, unusable_programs]) = load_parts(path)?;
     // `unlisted` is the problem that this machine is not in `nodes`. It is reported alone.
     let problems = match config.unlisted.take() {
         Some(problem) => vec![problem],
@@ -54,84 +45,63 @@ type Parts = (Config, [Vec<Problem>; 2]);
 
 /// Loads the configuration. Unlike [`load`], it leaves the problems with the programs to the caller.
 pub(crate) fn load_parts(path: &Path) -> Result<Parts, LoadError> {
-    load_parts_from(path, &mut Disk::Direct, &read_secret)
+    load_parts_from(path, &read_secret)
 }
 
 /// Like [`load_parts`], but for each file of secrets, such as `dns.env`, it reads the staged `dns.env.new` if that
 /// exists.
 pub(crate) fn load_staged(path: &Path) -> Result<Parts, LoadError> {
-    load_parts_from(path, &mut Disk::Direct, &|path| {
+    load_parts_from(path, &|path| {
         let staged = format!("{path}.new");
         read_secret(if Path::new(&staged).exists() { &staged } else { path })
     })
 }
 
-/// Like [`load_parts`], but reads through `disk`, and reads files of secrets with `read_secret`.
+/// Like [`load_parts`], but reads files of secrets with `read_secret`.
 pub(crate) fn load_parts_from(
     path: &Path,
-    disk: &mut Disk,
     read_secret: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<Parts, LoadError> {
     let mut config =
-        read_and_parse(path, disk, read_secret).map_err(|kind| LoadError { path: path.into(), kind })?;
+        read_and_parse(path, read_secret).map_err(|kind| LoadError { path: path.into(), kind })?;
 
     let is_root = rustix::process::geteuid().is_root();
-    let warning = ask_optional(disk, || writable_by_others(path));
-    if is_root && let Some(text) = warning {
+    if is_root && let Some(text) = writable_by_others(path) {
         config.notes.push(Problem::unplaced("", text));
     }
 
-    let programs = problems_with_programs(&config, disk, is_root);
+    let programs = problems_with_programs(&config, is_root);
     Ok((config, programs))
 }
 
 /// Reads the configuration file, and parses it from the point of view of this machine's entry in `nodes`.
 fn read_and_parse(
     path: &Path,
-    disk: &mut Disk,
     read_secret: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<Config, LoadErrorKind> {
-    // One read gives both the text, and whether the file's permissions allow secrets in it. `ask` records only one text
-    // at a time, so the second result gets a call of its own.
-    let mut secrets_allowed = Ok(());
-    let text = disk.ask(|| {
-        let (text, is_private) = read_config(path)?;
-        secrets_allowed = is_private;
-        Ok(text)
-    });
-    let text = text.map_err(LoadErrorKind::Unreadable)?;
-    let secrets_allowed = disk.ask(|| secrets_allowed.map(|()| String::new())).map(drop);
-    let host = disk.ask(|| Ok(host_name().unwrap_or_default())).unwrap_or_default();
+    let (text, secrets_allowed) = read_config(path).map_err(LoadErrorKind::Unreadable)?;
+    let host = host_name().unwrap_or_default();
 
-    let parse_as = |node: &str, location: Option<(&str, IpAddr)>, disk: &mut Disk| {
-        let secrets_allowed = secrets_allowed.clone();
-        Config::parse_at(&text, node, location, secrets_allowed, &mut |path| disk.ask(|| read_secret(path)))
+    let parse_as = |node: &str, location: Option<(&str, IpAddr)>| {
+        Config::parse_at(&text, node, location, secrets_allowed.clone(), &mut |path| read_secret(path))
             .map_err(LoadErrorKind::Problems)
     };
-    let mut config = parse_as(&host, None, disk)?;
+    let mut config = parse_as(&host, None)?;
     // `unlisted` is set if the host name is not in `nodes`. It may still be another spelling of an entry, such as
     // `par1.example.com` for `par1`. Then parse the file again with that entry's name.
     if config.unlisted.is_some()
-        && let Some(entry) = ask_optional(disk, || confirmed_entry(&config, &host))
+        && let Some(entry) = confirmed_entry(&config, &host)
     {
-        config = parse_as(&entry, None, disk)?;
+        config = parse_as(&entry, None)?;
     }
     // If this server's `publish` has a host name, parse the file again with its address.
     if let Some(name) = config.host.clone().filter(|_| config.unlisted.is_none()) {
-        match disk.ask(|| current_address(&config.state, &name).map(|addr| addr.to_string())) {
-            Ok(addr) => {
-                let location = addr.parse().ok().map(|addr| (&*name, addr));
-                config = parse_as(&config.agent.membership.node.clone(), location, disk)?;
-            }
+        match current_address(&config.state, &name) {
+            Ok(addr) => config = parse_as(&config.agent.membership.node.clone(), Some((&name, addr)))?,
             Err(why) => config.unlisted = Some(Problem::unplaced("publish", why)),
         }
     }
     Ok(config)
-}
-
-/// Like [`Disk::ask`], for a read that may find nothing.
-fn ask_optional(disk: &mut Disk, question: impl FnOnce() -> Option<String>) -> Option<String> {
-    disk.ask(|| question().ok_or_else(String::new)).ok()
 }
 
 /// Finds the entry of `nodes` whose name differs from `host_name` only in case or by a domain, such as `par1` for
@@ -152,24 +122,18 @@ fn confirmed_entry(config: &Config, host_name: &str) -> Option<String> {
 }
 
 /// Returns the problems with the programs that the configuration names: the unsafe ones, and the unusable ones.
-fn problems_with_programs(config: &Config, disk: &mut Disk, is_root: bool) -> [Vec<Problem>; 2] {
+fn problems_with_programs(config: &Config, is_root: bool) -> [Vec<Problem>; 2] {
     let mut unsafe_programs = Vec::new();
     let mut unusable_programs = Vec::new();
     // An entry of `programs` has a program's path as its text, and the place in the file at which to report a flaw.
     for program in &config.programs {
-        // `ask` can only return `Ok` or `Err` with a text, so the three outcomes are put into that form.
-        let found = disk.ask(|| match inspect_configured(Path::new(&program.text), is_root) {
-            Ok(()) => Ok(String::new()),
-            Err(ProgramFlaw::Unusable(why)) => Ok(why),
-            Err(ProgramFlaw::Unsafe(why)) => Err(why),
-        });
-        match found {
-            Ok(text) if text.is_empty() => {}
-            Ok(text) => unusable_programs.push(Problem { text, ..program.clone() }),
-            Err(text) => unsafe_programs.push(Problem { text, ..program.clone() }),
+        match inspect_configured(Path::new(&program.text), is_root) {
+            Ok(()) => {}
+            Err(ProgramFlaw::Unusable(text)) => unusable_programs.push(Problem { text, ..program.clone() }),
+            Err(ProgramFlaw::Unsafe(text)) => unsafe_programs.push(Problem { text, ..program.clone() }),
         }
     }
-    let passwd = disk.ask(|| Ok(fs::read_to_string("/etc/passwd").unwrap_or_default())).unwrap_or_default();
+    let passwd = fs::read_to_string("/etc/passwd").unwrap_or_default();
     unusable_programs.extend(unknown_users(config, &passwd));
 
     // Report a mistake that many sites or nodes share only once.

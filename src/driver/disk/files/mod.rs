@@ -19,7 +19,7 @@ mod scripts;
 
 pub use dns_program::{DNS_PROGRAM, PATH, dns_program, starts_dns_program};
 pub use load_error::{LoadError, LoadErrorKind};
-pub use loading::{load, load_from};
+pub use loading::load;
 pub(crate) use loading::{load_parts, load_parts_from, load_staged};
 pub use own_address::{current_address, look_up_host};
 pub use programs::{check_program, check_program_folder};

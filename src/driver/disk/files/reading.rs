@@ -9,6 +9,7 @@ use std::path::Path;
 
 use crate::driver::os::console::without_number;
 use crate::limits::CONFIG_FILE_MAX;
+use crate::text::without_bom;
 
 /// The permission bits that let the group and other users read a file.
 const READABLE: u32 = 0o044;
@@ -63,7 +64,7 @@ pub fn read_bounded(path: &Path, max: usize) -> io::Result<(String, Metadata)> {
         return Err(too_long());
     }
     let text = String::from_utf8(bytes).map_err(|_| io::Error::other("is not UTF-8 text"))?;
-    Ok((text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text), metadata))
+    Ok((without_bom(&text).into(), metadata))
 }
 
 /// Fails if the group or other users can read the file.

@@ -79,7 +79,7 @@ pub(in crate::driver) fn driver() -> Driver {
         Sources { poll: Poll::new().unwrap(), signals, sockets, control, notify, detected_address: None };
     let seed = Seed { rng: 1, nonce: [1; 12] };
     let agent = Agent::new(config.agent, seed, Instant::ZERO);
-    let parsers = Parsers { config: files::load_from, state: Saved::parse };
+    let parsers = Parsers { config: files::load, state: Saved::parse };
     let reader = ConfigReader { reload: Box::new(|_, _| unreachable!()), path: PathBuf::new(), parsers };
     Driver {
         trampoline: PathBuf::new(),

@@ -19,7 +19,6 @@ use rustix::process::geteuid;
 use super::{advice, copy_lists, unused_keys};
 use crate::config::{self, Config, Problem};
 use crate::driver::children::trampoline;
-use crate::driver::disk::Disk;
 use crate::driver::disk::files::{self, LoadError, LoadErrorKind};
 use crate::driver::disk::paths::CONFIG_DEFAULT;
 use crate::driver::disk::statefile::StateFile;
@@ -57,8 +56,7 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
 fn load(path: &Path) -> Result<(Config, Vec<Problem>), LoadError> {
     // The first attempt makes up the content of any file of secrets that this machine lacks. On a workstation, that is
     // the result. On a server, the file is loaded again with the real secrets, as the daemon would load it.
-    let first_attempt =
-        files::load_parts_from(path, &mut Disk::Direct, &|secret| secrets::read_or_make_up(path, secret));
+    let first_attempt = files::load_parts_from(path, &|secret| secrets::read_or_make_up(path, secret));
     // `unlisted` is set if `nodes` does not list this machine, and holds the complaint about that.
     let is_workstation = match &first_attempt {
         Ok((config, _)) => config.unlisted.is_some() && !is_on_server(path, config),

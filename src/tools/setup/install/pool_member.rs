@@ -9,7 +9,7 @@ use crate::config::{Config, address};
 use crate::driver::net::advertise;
 use crate::encoding::hash::Fnv;
 use crate::encoding::json;
-use crate::text::alike;
+use crate::text::{alike, without_bom};
 use crate::tools::host::terminal;
 use crate::tools::setup::facts::is_unlisted;
 use crate::tools::setup::init::nodes;
@@ -49,7 +49,7 @@ impl PoolMember {
 
     /// The configuration `text` with this server's name and addresses.
     pub fn add_to(&self, text: &str) -> String {
-        let text = with_member(text.trim_start_matches('\u{feff}'), "publish", &json::text(&self.publish));
+        let text = with_member(without_bom(&text), "publish", &json::text(&self.publish));
         with_member(&text, "node", &json::text(&self.name))
     }
 

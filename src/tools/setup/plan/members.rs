@@ -15,6 +15,7 @@ use super::other_cluster;
 use super::request::PlanRequest;
 use crate::control::Member;
 use crate::encoding::json::members;
+use crate::text::without_bom;
 use crate::tools::setup::facts::{is_running, settings_in};
 
 /// A server that the cluster has, and that the new file no longer lists.
@@ -128,9 +129,7 @@ pub fn may_go_on(former: &Former, request: &PlanRequest) -> bool {
 /// The operator's new configuration as JSON.
 fn file_of(request: &PlanRequest) -> Value {
     let Some(server) = request.servers.first() else { return Value::Null };
-    // An editor on Windows may have put a byte order mark at the start.
-    let files =
-        server.files.iter().map(|(path, text)| (path.clone(), text.trim_start_matches('\u{feff}').into()));
+    let files = server.files.iter().map(|(path, text)| (path.clone(), without_bom(text).into()));
     settings_in(&files.collect())
 }
 

@@ -25,6 +25,7 @@ use super::copy_lists;
 use super::facts::{CONFIG, last_release};
 use crate::config::Config;
 use crate::encoding::json;
+use crate::text::without_bom;
 use crate::tools::host::file::Files;
 use json_edit::{member, with_member};
 use members::Former;
@@ -84,8 +85,7 @@ pub fn make(request: &PlanRequest) -> Result<Plan, String> {
 fn files_for(server: &Surveyed, kept_out: &[String]) -> Result<Files, String> {
     let mut files = server.files.clone();
     for text in files.values_mut() {
-        // An editor on Windows may have put a byte order mark at the start.
-        *text = text.trim_start_matches('\u{feff}').into();
+        *text = without_bom(text).into();
     }
     let text = files.entry(CONFIG.into()).or_default();
     *text = second_site::with_templates(text)?;

@@ -24,6 +24,7 @@ use super::site::StandbyApp;
 use crate::control::Role;
 use crate::encoding::json;
 use crate::membership::State;
+use crate::text::without_bom;
 use advice::PeerServer;
 pub use obstacle::LoginObstacle;
 use rules::RefusingSetting;
@@ -101,7 +102,7 @@ fn on_any_server(site: &StandbyApp<'_>) -> Vec<LoginObstacle> {
 /// `ssh://root@192.0.2.1:2222`. Otherwise it is 22.
 pub fn port_of(site: &StandbyApp<'_>, server: &str) -> u16 {
     let text = fs::read_to_string(site.path).unwrap_or_default();
-    let file: Value = json::read(text.trim_start_matches('\u{feff}')).unwrap_or_default();
+    let file: Value = json::read(without_bom(&text)).unwrap_or_default();
     let url = file["nodes"][server]["ssh"].as_str().and_then(|login| login.strip_prefix("ssh://"));
     url.and_then(|url| url.rsplit_once(':')?.1.trim_end_matches('/').parse().ok()).unwrap_or(SSH_PORT)
 }

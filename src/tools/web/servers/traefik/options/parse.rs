@@ -5,6 +5,7 @@
 //! overlook is reported to the operator as missing.
 
 use super::{OPTIONS_MAX, OptionList};
+use crate::text::without_bom;
 
 /// The limit for the length of a key. An option with a longer key is ignored.
 const KEY_BYTES_MAX: usize = 300;
@@ -79,8 +80,8 @@ pub fn from_toml(text: &str) -> OptionList {
 /// The lines of a file, without comments and blank lines. A list or a table in brackets becomes one line.
 fn lines(text: &str) -> Vec<String> {
     let (mut lines, mut open_brackets) = (Vec::<String>::new(), 0);
-    // U+FEFF is a byte order mark. Ten lines for each option leave ample room for comments.
-    for line in text.trim_start_matches('\u{feff}').lines().take(OPTIONS_MAX * 10) {
+    // Ten lines for each option leave ample room for comments.
+    for line in without_bom(text).lines().take(OPTIONS_MAX * 10) {
         let line = line.split(" #").next().unwrap_or_default().trim_end();
         if line.is_empty() || line.trim_start().starts_with('#') {
             continue;
