@@ -130,7 +130,7 @@ test-long: ## upgrade sites behind Caddy, change an address ten times, follow a 
 	@scripts/dev/setup test
 	@scripts/dev/static
 	@scripts/dev/test --test servers --test sim -- \
-		--ignored caddy_loses_no_request nginx_follows_a_member_of_a_pool caddy_follows_a_member_of_a_pool a_pair_lives_through_ten_changes_with_nginx a_pair_lives_through_ten_changes_with_caddy a_month_by_name_and_by_steadiness each_pair_of_features_is_judged many_copies_of_a_busy_site_leave_the_standbys_database_small
+		--ignored caddy_loses_no_request nginx_follows_a_member_of_a_pool caddy_follows_a_member_of_a_pool a_pair_lives_through_ten_changes_with_nginx a_pair_lives_through_ten_changes_with_caddy a_month_costs_less_than_the_best_server_loses each_pair_of_features_is_judged many_copies_of_a_busy_site_leave_the_standbys_database_small
 
 ##@ Search for faults
 

@@ -17,6 +17,7 @@ use core::time::Duration;
 
 use super::inputs::tag::{self, Availability, Hash, Tag};
 use super::peers::fetch::SharedRecord;
+use super::records::record::RunEntry;
 use super::*;
 use crate::check::AppState;
 use crate::membership::State as MemberState;
@@ -141,6 +142,22 @@ impl Scene {
     fn tag(&mut self, name: &str, tags: &[(&str, &str)]) {
         let tags: Vec<(String, String)> = tags.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
         self.member(name).meta = meta(&tags);
+    }
+
+    /// The peer `name` has published `goal` in run `number`. Its tag says so, and its record arrives.
+    fn peer_publishes(&mut self, name: &str, number: u32, goal: &[u8]) {
+        let (handler, job) = self.delivery.jobs_of("web").next().expect("a job");
+        let (handler, kind, mut record) = (handler.name.clone(), handler.kind().into(), job.record().clone());
+        let set: Addresses = goal.iter().map(|&n| Address { addr: ip(n), node: format!("n{n}").into() }).collect();
+        record.add_run(&name.into(), RunEntry { number: number - 1, hash: Some(0) });
+        let change = record.change_to(&set);
+        record.begin(&name.into(), &change);
+        record.succeed(name, &change, set);
+
+        self.tag(name, &[(&format!("h.{handler}.web"), &format!("i:{number}:{}", goal_hash(goal)))]);
+        let shared = SharedRecord { handler, kind, app: "web".into(), record, said: None, words: Vec::new() };
+        self.delivery.handle_records(self.now, name, Some(&serde_json::to_vec(&[shared]).expect("JSON")));
+        self.look();
     }
 
     fn member(&mut self, name: &str) -> &mut Member {

@@ -46,3 +46,31 @@ pub fn standby_record(mut record: Value) -> Value {
     }
     record
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_run_that_failed_in_format_1_leaves_all_addresses_doubtful() {
+        let job = json!({
+            "app": "web", "record": {"own": "i:3:?", "greatest": [3, "n1", "?"]},
+            "outside": [["192.0.2.1", "n1"], ["192.0.2.2", "n2"]], "outside_lc": 2,
+        });
+        let file = json!({"v": 1, "node": "n1", "delivery": {"handlers": [{"name": "dns", "jobs": [job]}]}});
+
+        let saved = state(&file.to_string()).unwrap();
+
+        let record = &saved.delivery.handlers[0].jobs[0].record;
+        assert_eq!((record.certain, record.doubtful.len()), (false, 2));
+    }
+
+    #[test]
+    fn each_entry_of_a_standbys_record_gets_the_term_and_the_boot() {
+        let old = json!({"term": 2, "boot": "b", "parts": {"/srv": {"digest": "d"}, "db": {"term": 1}}});
+        let parts = json!({"/srv": {"digest": "d", "term": 2, "boot": "b"}, "db": {"term": 1, "boot": "b"}});
+        assert_eq!(standby_record(old), json!({"parts": parts}));
+    }
+}

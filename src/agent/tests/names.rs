@@ -23,12 +23,35 @@ fn meet(world: &mut World, node: &str, addr: [u8; 4], p: Option<&str>) {
 fn meet_again(world: &mut World, node: &str, addr: [u8; 4], p: Option<&str>, incarnation: u32) {
     let mut tags = vec![("cluster", "tny"), ("a.web", "up")];
     tags.extend(p.map(|p| ("p", p)));
+    announce(world, node, addr, tags, incarnation);
+}
+
+fn announce(world: &mut World, node: &str, addr: [u8; 4], tags: Vec<(&str, &str)>, incarnation: u32) {
     let meta = serf::encode_tags(tags.into_iter());
     let alive = Alive { node, addr: &addr, port: 7946, incarnation, meta: &meta, vsn: &[1, 5, 2, 2, 5, 5] };
     let mut packet = Vec::new();
     Message::Alive(alive).encode(&mut packet);
     world.agent.handle_packet(world.now, "192.0.2.10:7946".parse().unwrap(), &mut packet);
     world.drain();
+}
+
+#[test]
+fn a_peer_that_is_too_old_is_named_and_stays_published() {
+    let mut world = fra1("192.0.2.1", &[]);
+    announce(
+        &mut world,
+        "nyc1",
+        [192, 0, 2, 10],
+        vec![("cluster", "tny"), ("a.web", "up"), ("v", "0.9.0")],
+        1,
+    );
+    let status = world.status();
+    assert!(
+        status.problems.iter().any(|text| text.starts_with("nyc1 runs picored 0.9.0")),
+        "{:?}",
+        status.problems
+    );
+    assert!(status.apps[0].publish.iter().flatten().any(|addr| addr == "192.0.2.10"));
 }
 
 /// The servers gossip over a private network, and one lacks `publish`. Clients must not get its private address, unless
@@ -90,7 +113,7 @@ fn a_private_address_is_not_in_the_first_set_either() {
 }
 
 /// The first server published its private address while it was alone. The address goes once public ones appear. It
-/// stays if the server is an older version, which does not announce whether it was intended.
+/// stays if the server does not announce whether it was intended.
 #[test]
 fn a_published_private_address_is_removed_when_its_node_announces_unset() {
     let mut world = fra1("10.9.0.1", &[]);

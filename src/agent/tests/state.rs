@@ -352,18 +352,6 @@ fn only_an_app_that_was_up_before_a_restart_gets_no_grace() {
     assert!(!has_grace(saved_at_restart(unchecked), "first"), "two restarts in a row");
 }
 
-#[test]
-fn an_upgrade_from_0_3_needs_no_grace() {
-    let file = |state: &str, acts_since: &str| {
-        let text =
-            format!(r#"{{"v":2,"node":"fra1","verdicts":[["web","{state}"]],"acts_since":{acts_since}}}"#);
-        Saved::parse(&text).expect("a state")
-    };
-    assert!(!has_grace(file("up", "1799999000"), "first"));
-    assert!(has_grace(file("down", "1799999000"), "first"));
-    assert!(has_grace(file("up", "null"), "first"), "it was stopped");
-}
-
 /// As in an upgrade, n1 restarts before n2 has a check result again, and has no record of what was told.
 #[test]
 fn restarts_in_quick_succession_raise_no_app_up() {

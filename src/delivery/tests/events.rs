@@ -167,7 +167,8 @@ fn delivered_by_par1(scene: &mut Scene, config: &Config, count: usize) {
     let mut other = Scene::new(config.clone());
     other.delivery = Delivery::new("par1".into(), core::slice::from_ref(config), 1, Instant::ZERO);
     other.members = scene.members.iter().filter(|member| *member.name != *OWN).cloned().collect();
-    other.look();
+    // It first looks for the logs of the runs that the tags show.
+    other.run_for(secs(10));
     for left in (0..count).rev() {
         let (id, _) = other.only_run();
         other.delivery.handle_exit(other.now, id, Exit::Code(0), b"");

@@ -250,19 +250,3 @@ fn a_server_that_left_is_not_called_up_because_its_address_is_doubtful() {
     scene.run_for(secs(10));
     assert_eq!(calls(&mut scene, 0), ["/bin/dns web 192.0.2.3 down"]);
 }
-
-#[test]
-fn a_call_that_failed_before_an_upgrade_is_repaired() {
-    let job = serde_json::json!({
-        "app": "web", "record": {"own": "i:3:?", "greatest": [3, OWN, "?"]},
-        "outside": [["192.0.2.1", "n1"], ["192.0.2.2", "n2"]], "outside_lc": 2,
-    });
-    let saved = crate::migrations::handlers_of_format1::read(
-        &serde_json::json!({"handlers": [{"name": "dns", "jobs": [job]}]}),
-        OWN,
-    );
-    let mut scene = Scene::new(config(Mode::Picored1, Place::One));
-    scene.delivery.restore(scene.now, 0, saved.expect("format 1"));
-    scene.run_for(secs(3));
-    assert_eq!(calls(&mut scene, 0), ["/bin/dns web 192.0.2.1 up", "/bin/dns web 192.0.2.2 up"]);
-}

@@ -41,8 +41,8 @@ fn a_restart_with_state_runs_nothing_and_resync_counts_from_it() {
 
 #[test]
 fn the_greatest_record_is_kept_though_its_writer_is_gone_after_the_restart() {
-    let shown = format!("i:9:{}", goal_hash(&[1, 2]));
-    let mut scene = Scene::new(sync_one()).other("par1", &[("h.dns.web", &shown)]);
+    let mut scene = Scene::new(sync_one()).other("par1", &[]);
+    scene.peer_publishes("par1", 9, &[1, 2]);
     scene.run_for(secs(5));
     let mut scene = restarted(&scene, sync_one(), 10);
     scene.members.retain(|member| &*member.name == OWN);
@@ -107,9 +107,11 @@ fn a_forgotten_run_keeps_an_unknown_result() {
     // Peers report the same tag twice, and then an older one.
     for value in [&*held, &held, "i:40:00000000"] {
         own_meta(&mut scene, &sync_one(), value);
-        assert_eq!(scene.tag_shown(), "i:42:?");
     }
-    scene.run_for(secs(3));
+    // No peer has the record of that run.
+    scene.run_for(secs(9));
+    assert_eq!(scene.runs(), []);
+    scene.run_for(secs(4));
     assert_eq!(env(&scene.only_run().1, "PICORED_GENERATION"), "43");
 }
 

@@ -142,10 +142,11 @@ fn late_and_stale_probes_are_requested_again() {
     assert_eq!(asked(&mut scene), (1, since));
     scene.verified = tried(Some((since + secs(10), scene.now)), false);
     // A peer runs in the meantime, so the probes are repeated afterwards.
-    scene = scene.other("par1", &[("h.dns.web", "r:1:?")]);
+    scene = scene.other("par1", &[("h.dns.web", "r:2:?")]);
     scene.run_for(secs(20));
     assert_eq!(scene.runs(), []);
-    set_tag(&mut scene, "par1", &format!("n:1:{}", goal_hash(&[1, 2])));
+    scene.peer_publishes("par1", 2, &[1, 2]);
+    set_tag(&mut scene, "par1", &format!("n:2:{}", goal_hash(&[1, 2])));
     scene.run_for(secs(3));
     assert_eq!((asked(&mut scene).0, waits_for(&scene)), (1, "testing the public address of n2".into()));
     assert_eq!(scene.runs(), []);
@@ -305,7 +306,8 @@ fn without_quorum_each_node_may_take_its_own_addresses_away_and_nothing_else() {
 
 #[test]
 fn sync_runs_locally_at_once_but_waits_for_a_peers_run() {
-    let mut scene = settled_beside(&format!("i:9:{}", goal_hash(&[1, 2])));
+    let mut scene = settled_beside("i:0:-");
+    scene.peer_publishes("par1", 9, &[1, 2]);
     scene.run_for(secs(5));
     scene.delivery.sync(scene.now, Some("dns"), false);
     scene.look();
@@ -426,7 +428,7 @@ fn a_pause_ends_when_a_peer_publishes_the_set() {
     }
     scene.run_for(secs(9));
     assert_eq!(scene.status(|status| (status.is_failing, status.gave_up)), (true, false));
-    set_tag(&mut scene, "par1", &format!("i:9:{}", goal_hash(&[1])));
+    scene.peer_publishes("par1", 9, &[1]);
     assert_eq!(scene.status(|status| (status.is_failing, status.failures_in_a_row)), (false, 3));
     scene.run_for(secs(595));
     assert_eq!(scene.status(|status| (status.failures_in_a_row, status.gave_up)), (0, false));

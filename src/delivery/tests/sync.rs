@@ -307,8 +307,7 @@ fn a_node_learns_the_published_set_from_a_peers_run() {
     let mut scene = Scene::new(config).other("par1", &[(&key, "r:1:?")]);
     scene.look();
     assert_eq!(scene.published(), None);
-    scene.tag("par1", &[(&key, &format!("i:1:{}", goal_hash(&[1, 2])))]);
-    scene.look();
+    scene.peer_publishes("par1", 1, &[1, 2]);
     let published = scene.published().expect("told");
     assert_eq!(published.iter().map(|entry| entry.addr).collect::<Vec<_>>(), [ip(1), ip(2)]);
     // The published set changes only when the next run is seen.

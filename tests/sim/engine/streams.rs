@@ -34,7 +34,6 @@ impl World {
     pub fn send_on_stream(&mut self, index: usize, id: StreamId, bytes: Vec<u8>) {
         let Some((stream, end)) = self.net.find(index, self.nodes[index].life, id) else { return };
         self.net.stream_bytes += bytes.len() as u64;
-        let peer = self.net.streams[&stream].ends[1 - end].node;
         for chunk in self.net.chunks(bytes) {
             self.send_segment(stream, 1 - end, Segment::Data(chunk));
         }

@@ -193,14 +193,30 @@ fn two_apps_with_the_same_data_are_refused_unless_they_are_installed_already() {
 }
 
 #[test]
-fn a_new_server_and_one_of_version_0_4_get_the_last_release() {
+fn a_new_server_gets_the_last_release() {
     let installed = file("abc", "www");
-    let [mut a, mut b] = ["a", "b"].map(|name| running(name, &installed, "ab"));
+    let [mut a, b] = ["a", "b"].map(|name| running(name, &installed, "ab"));
     a["members"][0]["tags"] = json!({ crate::tags::Name::Release.to_string(): "7" });
-    b["status"]["version"] = json!("0.4.0");
 
     let numbers = plan(&installed, &[a, b, fresh("c")]).work.into_iter().map(|work| work.release);
-    assert_eq!(Vec::from_iter(numbers), [None, Some(7), Some(7)]);
+    assert_eq!(Vec::from_iter(numbers), [None, None, Some(7)]);
+}
+
+#[test]
+fn a_member_that_is_too_old_is_an_obstacle_until_it_has_left() {
+    let installed = file("ab", "www");
+    for (state, is_refused) in [("alive", true), ("failed", true), ("left", false)] {
+        let mut server = running("a", &installed, "ab");
+        server["members"][1]["version"] = json!("0.9.0");
+        server["members"][1]["state"] = json!(state);
+
+        let obstacle = plan(&installed, &[server]).work.remove(0).obstacle;
+        assert_eq!(
+            obstacle.is_some_and(|why| why.starts_with("b runs picored 0.9.0")),
+            is_refused,
+            "{state}"
+        );
+    }
 }
 
 #[test]
