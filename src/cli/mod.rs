@@ -20,12 +20,13 @@ use apart::{Internal, PARSERS, Shipped, Tool};
 pub fn main(shipped: Shipped) -> ExitCode {
     let mut args = std::env::args_os();
     let program = args.next().unwrap_or_default();
+    let first = args.next().unwrap_or_default();
 
-    if is_called(&program, DNS_PROGRAM) {
+    // The webhook handler runs `post`, which shares the HTTP client of the DNS providers.
+    if is_called(&program, DNS_PROGRAM) || first == "post" {
         return apart::dns_handler().into();
     }
 
-    let first = args.next().unwrap_or_default();
     let first = first.to_str().unwrap_or_default();
     // The first argument may be an internal command, such as `__exec`, which only picored and its scripts use.
     ExitCode::from(match (first, Internal::named(first)) {

@@ -148,7 +148,8 @@ impl Scene {
     fn peer_publishes(&mut self, name: &str, number: u32, goal: &[u8]) {
         let (handler, job) = self.delivery.jobs_of("web").next().expect("a job");
         let (handler, kind, mut record) = (handler.name.clone(), handler.kind().into(), job.record().clone());
-        let set: Addresses = goal.iter().map(|&n| Address { addr: ip(n), node: format!("n{n}").into() }).collect();
+        let set: Addresses =
+            goal.iter().map(|&n| Address { addr: ip(n), node: format!("n{n}").into() }).collect();
         record.add_run(&name.into(), RunEntry { number: number - 1, hash: Some(0) });
         let change = record.change_to(&set);
         record.begin(&name.into(), &change);

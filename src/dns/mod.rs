@@ -1,6 +1,6 @@
 //! `picored-dns PROVIDER` is the handler for the DNS providers. The scripts in `etc/handlers`
 //! start it, and list its settings. `README.md` in this folder follows one run through the files. A second command,
-//! `picored-dns post`, sends the webhook handler's request on a server without curl.
+//! `picored post`, sends the webhook handler's request.
 
 mod account;
 mod api;

@@ -54,6 +54,8 @@ pub enum RecordData {
     Alias(String),
     /// An NS record. Its target is not needed.
     NameServer,
+    /// Something of the provider's own that keeps the name from getting addresses, with advice for the operator.
+    Obstacle(String),
 }
 
 impl Zone {

@@ -339,7 +339,7 @@ fn every_file_is_there() {
         argument.split('"').nth(1)
     });
     let suffixes: BTreeSet<&str> = beside.chain(["lock", "1", "picored-tmp"]).collect();
-    assert_eq!(suffixes.len(), 7, "{suffixes:?}");
+    assert_eq!(suffixes.len(), 6, "{suffixes:?}");
     for suffix in suffixes {
         assert!(page.text.contains(&format!(".{suffix}")), "{suffix}");
     }

@@ -99,7 +99,9 @@ fn the_bind_example_and_the_manual_dry_run_work() {
 
     let before = records(port);
     let by_hand = example.localize(blocks(section(DNS, "How picored knows that it works"), "sh")[0]);
-    let output = succeeds(Command::new("sh").args(["-c", &by_hand]).env("DNS_PORT", port.to_string()));
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &by_hand]).env("DNS_PORT", port.to_string());
+    let output = succeeds(shell.env("PICORED_DNS_PROGRAM", crate::support::picored_dns()));
     assert!(output.ends_with("www.example.test: would add A 198.51.100.7\n"), "{output}");
     let shown = example.localize(blocks(section(DNS, "How picored knows that it works"), "text")[0]);
     assert!(output.ends_with(&shown), "{output}");

@@ -16,7 +16,7 @@ use serde_json::json;
 
 use crate::api::powerdns::{KEY, Pdns};
 use crate::api::stage::{Run, handlers};
-use crate::support::{Folder, Server, free_port, shells, skip, soon};
+use crate::support::{Folder, Server, free_port, picored_dns, shells, skip, soon};
 
 const HELPERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/handlers/lexicon");
 const DEBIAN: &str = "/usr/bin";
@@ -41,6 +41,7 @@ fn run(library: &str, provider: &str, set: &str) -> Run {
     run.command = Command::new(handlers().join("lexicon"));
     run.command.env_clear().current_dir(&place).env("HOME", &place).env("TMPDIR", &place);
     run.env("PATH", library)
+        .env("PICORED_DNS_PROGRAM", picored_dns())
         .env("https_proxy", "http://127.0.0.1:1")
         .env("AWS_EC2_METADATA_DISABLED", "true")
         .env("DNS_TIMEOUT", "60")
@@ -130,9 +131,9 @@ fn each_name_finds_its_zone_and_a_failing_name_does_not_block_the_others() {
         run("192.0.2.1")
             .env("DNS_NAME", &format!("{bad} {good}"))
             .ends_with(1)
-            .says("alias.example.test: it has a CNAME")
+            .says("there is a CNAME at alias.example.test")
             .says("but in away.example.test, a separate zone")
-            .says("powerdns has no zone www.none.test or none.test")
+            .says("(affects www.none.test). The provider has no zone for the name")
             .says("Changes already made: example.test: added A 192.0.2.1; *.app.example.test: added");
         for name in ["example.test", "x.app.example.test", "www.near.example.test", "www.other.test"] {
             assert_eq!(pdns.dig(name, "A", "+short"), ["192.0.2.1"], "{name}");

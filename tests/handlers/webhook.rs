@@ -18,8 +18,7 @@ use crate::files::may_mount;
 use crate::mail::on_a_full_disk;
 use crate::outages::{LENGTHS, NOT_SECONDS, OUTAGE};
 use crate::support::{
-    Folder, Shell, called, executable, fail_at, failing, free_port, picored_dns, run, shells, skip, soon,
-    which,
+    Folder, Shell, called, executable, fail_at, failing, free_port, run, shells, skip, soon, which,
 };
 
 /// Names that a peer could have. Each must arrive unchanged, except that invalid UTF-8 becomes U+FFFD.
@@ -91,7 +90,7 @@ fn a_full_disk_does_not_stop_the_message() {
 
 #[test]
 fn each_template_says_what_happened() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         let post = |path: &str, template: &str| {
             let (exit, said) = run(&mut hook.handler(shell, path, template));
             assert_eq!(exit, 0, "{template}: {said}");
@@ -286,7 +285,7 @@ fn times_in_the_json_are_numbers_or_null() {
 
 #[test]
 fn a_cause_stays_text_and_the_title_shortens_it() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         let post = |template: &str, text: &str| {
             outage_post(hook, shell, template, &[("PICORED_WHY", text), ("PICORED_PUBLISHED", text)])
         };
@@ -354,7 +353,7 @@ fn a_name_is_never_interpreted_as_markup() {
 
 #[test]
 fn temporary_failures_are_reported_as_temporary() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         for (path, expected, word) in [
             ("429", 75, "accepts more in 7 s"),
             ("301", 1, "to https://chat.example.com/..."),
@@ -373,7 +372,7 @@ fn temporary_failures_are_reported_as_temporary() {
 
 #[test]
 fn a_killed_run_leaves_no_file() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         let folder = Folder::public();
         let mut handler = hook.handler(shell, "slow/s3cret", "json");
         handler.env("TMPDIR", &folder.path).env("WEBHOOK_TIMEOUT", "2").env("PICORED_NODE", "x".repeat(5000));
@@ -388,7 +387,7 @@ fn a_killed_run_leaves_no_file() {
 
 #[test]
 fn the_answer_decides_the_exit_code() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         for (path, expected, word) in [
             ("ok", 0, "200"),
             ("204", 0, "204"),
@@ -416,7 +415,7 @@ fn the_answer_decides_the_exit_code() {
 
 #[test]
 fn a_throttled_request_succeeds_later() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         assert_eq!(run(&mut hook.handler(shell, "throttled", "json")).0, 75);
         assert_eq!(run(&mut hook.handler(shell, "throttled", "json")).0, 0);
     });
@@ -424,7 +423,7 @@ fn a_throttled_request_succeeds_later() {
 
 #[test]
 fn picored_is_told_how_long_the_server_wants_it_to_wait() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         // The clock stands at 2024-02-29 23:59:00 UTC.
         let tools = Folder::public();
         executable(&tools.file("date"), "#!/bin/sh\necho 1709251140\n");
@@ -463,7 +462,7 @@ fn picored_is_told_how_long_the_server_wants_it_to_wait() {
 
 #[test]
 fn a_refusal_begins_with_what_the_server_says() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         let (_, said) = run(&mut hook.handler(shell, "404", "slack"));
         assert_begins_with_cause(&said, "HTTP 404: because of 404; ");
     });
@@ -471,7 +470,7 @@ fn a_refusal_begins_with_what_the_server_says() {
 
 #[test]
 fn ntfy_gets_the_login_in_its_query() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         for (given, path) in [
             ("ok/topic?auth=QmFz/aWM&b=c", "/ok/?auth=QmFz/aWM&b=c"),
             ("ok/topic/?auth=a#b", "/ok/?auth=a"),
@@ -495,7 +494,7 @@ fn google_chat_gets_only_a_text_that_mentions_nobody() {
 
 #[test]
 fn a_server_that_is_slow_or_never_ends_exits_with_75_in_time() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         for path in ["slow", "endless"] {
             let began = Instant::now();
             let (exit, said) = run(hook.handler(shell, path, "json").env("WEBHOOK_TIMEOUT", "1"));
@@ -509,11 +508,10 @@ fn a_server_that_is_slow_or_never_ends_exits_with_75_in_time() {
 
 #[test]
 fn secrets_are_sent_but_neither_in_arguments_nor_in_messages() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         let tools = Folder::public();
         let log = tools.path.join("arguments");
-        let has_curl = run(shell.command().args(["-c", "command -v curl"])).0 == 0;
-        let real = if has_curl { which("curl").expect("curl") } else { picored_dns().into() };
+        let real = std::path::Path::new(env!("CARGO_BIN_EXE_picored"));
         let wrapper = tools.path.join(real.file_name().expect("a name"));
         let script = format!(
             "#!/bin/sh\nprintf '%s\\n' \"$@\" >>'{}'\nexec '{}' \"$@\"\n",
@@ -550,25 +548,17 @@ fn secrets_are_sent_but_neither_in_arguments_nor_in_messages() {
 }
 
 #[test]
-fn a_dry_run_sends_nothing_and_a_curlrc_changes_nothing() {
-    with_each_client(|hook, shell| {
+fn a_dry_run_sends_nothing() {
+    with_hook(|hook, shell| {
         let (exit, said) = run(hook.handler(shell, "ok", "slack").env("PICORED_DRY_RUN", "1"));
         assert_eq!((exit, hook.count()), (0, 0), "{said}");
         assert!(said.contains("app-down"), "{said}");
-
-        let home = Folder::public();
-        home.write(".curlrc", "request = PUT\nuser-agent = other\n");
-        assert_eq!(run(hook.handler(shell, "ok", "json").env("HOME", &home.path)).0, 0);
-        assert_eq!(
-            (hook.last().method.as_str(), hook.last().header("user-agent")),
-            ("POST", "picored".into())
-        );
     });
 }
 
 #[test]
 fn wrong_settings_exit_with_78_and_name_the_setting() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         for (name, value) in [
             ("WEBHOOK_URL", ""),
             ("WEBHOOK_URL", "file:///etc/passwd"),
@@ -623,7 +613,7 @@ fn a_failing_tool_is_not_reported_as_a_wrong_setting() {
 
 #[test]
 fn a_password_in_the_url_is_sent_and_never_shown() {
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         let handler = |path: &str| {
             let mut handler = hook.handler(shell, "ok", "json");
             handler.env("WEBHOOK_URL", format!("http://me:s3cret%40@127.0.0.1:{}/{path}", hook.port));
@@ -651,7 +641,7 @@ fn tls_needs_a_trusted_certificate_and_works_through_a_proxy() {
     if which("openssl").and(which("python3")).is_none() {
         return skip("openssl or python3 is not installed; scripts/dev/setup does it");
     }
-    with_each_client(|hook, shell| {
+    with_hook(|hook, shell| {
         let folder = Folder::public();
         assert_ends(Command::new("sh").args(["-c", CERTIFICATES]).current_dir(&folder.path), 0, "");
         let server = Front::start(&folder, hook.port, "tls", Some("api.pem"));
@@ -669,6 +659,10 @@ fn tls_needs_a_trusted_certificate_and_works_through_a_proxy() {
         assert_eq!(hook.count(), 0);
         assert_ends(&mut handler("localhost", "roots/ca.pem"), 0, "posted: 200");
 
+        let self_signed = Front::start(&folder, hook.port, "own", Some("own.pem"));
+        let url = format!("https://localhost:{}/ok", self_signed.port);
+        assert_ends(handler("localhost", "own.crt").env("WEBHOOK_URL", url), 0, "posted: 200");
+
         let proxy = Front::start(&folder, server.port, "proxy", None);
         let proxy_url = format!("http://127.0.0.1:{}", proxy.port);
         assert_ends(handler("localhost", "roots/ca.pem").env("https_proxy", proxy_url), 0, "posted: 200");
@@ -679,30 +673,16 @@ fn tls_needs_a_trusted_certificate_and_works_through_a_proxy() {
 }
 
 #[test]
-fn a_missing_or_old_picored_dns_matters_only_without_curl() {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/etc/handlers/webhook");
-    assert!(
-        !std::fs::read_to_string(script).expect("a script").contains("PICORED_DNS_PROGRAM"),
-        "that would require it"
-    );
-
+fn a_missing_program_is_named() {
     with_hook(|hook, shell| {
-        let (folder, bare) = (Folder::public(), shell.bare());
-        executable(&folder.file("old"), "#!/bin/sh\necho Usage; exit 64\n");
-        for program in ["".into(), folder.file("gone"), folder.file("old")] {
-            for dry_run in ["", "1"] {
-                let env =
-                    [("PICORED_POST_PROGRAM", program.as_os_str()), ("PICORED_DRY_RUN", dry_run.as_ref())];
-                assert_ends(hook.handler(shell, "ok", "json").envs(env), 0, "post");
-                assert_ends(hook.handler(&bare, "ok", "json").envs(env), 78, "install curl");
-            }
-        }
+        let mut handler = hook.handler(shell, "ok", "json");
+        assert_ends(handler.env("PICORED_POST_PROGRAM", "/gone"), 78, "/gone is missing");
     });
 }
 
 #[test]
-fn a_dry_run_without_curl_fails_if_picored_could_not_send() {
-    without_curl(|hook, shell| {
+fn a_dry_run_fails_if_picored_could_not_send() {
+    with_hook(|hook, shell| {
         let mut handler = hook.handler(shell, "ok", "json");
         handler.env("PICORED_DRY_RUN", "1").env("WEBHOOK_URL", format!("https://127.0.0.1:{}/", hook.port));
         assert_ends(handler.env("SSL_CERT_FILE", "/dev/null"), 1, "ca-certificates");
@@ -711,11 +691,10 @@ fn a_dry_run_without_curl_fails_if_picored_could_not_send() {
 }
 
 #[test]
-fn picored_names_its_program_to_the_handler() {
-    without_curl(|hook, shell| {
+fn picored_names_itself_to_the_handler_and_needs_no_link() {
+    with_hook(|hook, shell| {
         let folder = Folder::public();
         std::fs::copy(env!("CARGO_BIN_EXE_picored"), folder.file("picored")).expect("a copy");
-        std::fs::hard_link(folder.file("picored"), folder.file("picored-dns")).expect("a link");
         executable(&folder.file("webhook"), include_str!("../../etc/handlers/webhook"));
         // A child that another test has just forked may still have the copy open for writing.
         assert!(soon(|| Command::new(folder.file("picored")).arg("--version").output().is_ok()));
@@ -775,27 +754,11 @@ pub struct Hook {
     script: Arc<Mutex<String>>,
 }
 
-/// Runs `test` with a fresh mock for each shell.
+/// Runs `test` with a fresh mock for each shell, which has only the basic tools.
 pub fn with_hook(test: impl Fn(&Hook, &Shell)) {
     for shell in shells() {
-        if which("curl").is_none() {
-            return skip("curl is not installed; scripts/dev/setup does it");
-        }
-        test(&Hook::start(), &shell);
-    }
-}
-
-/// Like [`with_hook`], but picored sends the requests.
-fn without_curl(test: impl Fn(&Hook, &Shell)) {
-    for shell in shells() {
-        println!("{} without curl", shell.name);
         test(&Hook::start(), &shell.bare());
     }
-}
-
-fn with_each_client(test: impl Fn(&Hook, &Shell)) {
-    with_hook(&test);
-    without_curl(&test);
 }
 
 #[track_caller]
@@ -823,7 +786,7 @@ impl Hook {
 
     pub fn handler(&self, shell: &Shell, path: &str, template: &str) -> Command {
         let mut command = shell.handler("webhook");
-        command.env("PICORED_POST_PROGRAM", picored_dns());
+        command.env("PICORED_POST_PROGRAM", env!("CARGO_BIN_EXE_picored"));
         command.env("WEBHOOK_URL", format!("http://127.0.0.1:{}/{path}", self.port));
         command.env("WEBHOOK_TEMPLATE", template).env("WEBHOOK_TIMEOUT", "5");
         command.env("PICORED_MODE", "event").env("PICORED_EVENT", "app-down").env("PICORED_APP", "web");

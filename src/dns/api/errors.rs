@@ -102,7 +102,7 @@ impl Api<'_> {
             HttpFault::Untrusted(why) => Error::refused(format!(
                 "the certificate of {title} is not trusted ({why}): are ca-certificates installed and is the clock right?"
             )),
-            HttpFault::Setting(why) => Error::setting(why),
+            HttpFault::Setting(why) | HttpFault::NoTrustStore(why) => Error::setting(why),
             HttpFault::Unreachable(why) => {
                 Error::new(ErrorClass::Unavailable, format!("cannot reach {title}: {why} ({request})"))
             }

@@ -1,28 +1,18 @@
-//! The HTTP client of `picored-dns`.
-//!
-//! A request is normally sent from this process (`direct.rs`), which keeps the connection for the next one. The program
-//! curl is used instead for a server whose certificate or cipher the TLS library rustls
-//! does not accept.
+//! The HTTP client of `picored-dns` and of the webhook handler. It keeps each connection for the next request.
 
-mod curl;
-mod direct;
+mod client;
 mod eyeballs;
 pub mod post;
 mod proxy;
+mod tls;
 mod trust;
 
 use core::time::Duration;
 
-use crate::dns::environment::Environment;
+pub use client::HttpClient;
 
 /// The largest reply that is read. It has room for a zone of ten thousand records.
 pub const REPLY_MAX: usize = 4 << 20;
-
-pub struct HttpClient<'a> {
-    /// The base URL, to which each request's path is appended.
-    url: String,
-    direct: direct::Direct<'a>,
-}
 
 pub struct HttpRequest<'a> {
     pub method: Method,
@@ -57,25 +47,12 @@ pub enum HttpFault {
     TooLarge,
     /// The server's certificate is not trusted, for this reason.
     Untrusted(String),
-    /// Something on this machine is wrong, such as the URL, the proxy or the trust store.
+    /// The trust store cannot be read, or is empty.
+    NoTrustStore(String),
+    /// The URL or the proxy's address is wrong.
     Setting(String),
     /// Any other failure to connect, or to get a reply.
     Unreachable(String),
-}
-
-impl<'a> HttpClient<'a> {
-    pub fn new(url: &str, environment: &'a Environment) -> Self {
-        Self { url: url.into(), direct: direct::Direct::new(url, environment) }
-    }
-
-    pub fn send(&self, request: &HttpRequest<'_>) -> Result<HttpReply, HttpFault> {
-        match self.direct.send(request) {
-            Ok(reply) => Ok(reply),
-            Err(direct::SendFailure::Fault(fault)) => Err(fault),
-            // TLS failed before the request was sent, so curl can try without sending it twice.
-            Err(direct::SendFailure::Tls(fault)) => curl::send(&self.url, request).unwrap_or(Err(fault)),
-        }
-    }
 }
 
 impl Method {

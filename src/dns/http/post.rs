@@ -1,9 +1,8 @@
-//! `picored-dns post` sends the request of `etc/handlers/webhook` on a server without curl.
+//! `picored post` sends the request of `etc/handlers/webhook`.
 //!
 //! It reads `POST_URL`, `POST_HEADERS` (one on each line) and `POST_TIMEOUT` (seconds), and the body from standard
 //! input. It prints the reply's body or an error, and then three lines: the header Retry-After, the server to which the
-//! reply redirects, and the HTTP status. The script gets the same output and the same exit codes from curl, so the
-//! script has one set of rules for both programs.
+//! reply redirects, and the HTTP status.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -11,13 +10,12 @@ use std::io::{self, Write};
 
 use ureq::http::{HeaderName, Uri};
 
-use super::direct::{Direct, SendFailure};
-use super::{HttpFault, HttpReply, HttpRequest, Method, REPLY_MAX};
+use super::{HttpClient, HttpFault, HttpReply, HttpRequest, Method, REPLY_MAX};
 use crate::config::url::credentials;
 use crate::dns::environment::Environment;
 use crate::driver::os::exit;
 
-/// The exit codes that curl would use. See curl(1), "Exit codes".
+/// The exit codes, which are those of curl(1).
 enum CurlCode {
     BadUrl = 3,
     BadProxy = 5,
@@ -30,11 +28,11 @@ enum CurlCode {
 /// The exit code and the message of a failure.
 struct PostError(CurlCode, String);
 
-/// Runs `picored-dns post`, and returns its exit code.
+/// Runs `picored post`, and returns its exit code.
 pub fn main() -> u8 {
     let (text, code) = match post(&Environment::of_process()) {
         Ok(reply) => (reply.as_ref().map(describe).unwrap_or_default(), exit::DONE),
-        // As with curl, the status is 000 if there is no reply.
+        // The status is 000 if there is no reply.
         Err(PostError(code, why)) => (format!("{why}\n\n\n000"), code as u8),
     };
     let _ = io::stdout().write_all(text.as_bytes());
@@ -50,7 +48,7 @@ fn post(environment: &Environment) -> Result<Option<HttpReply>, PostError> {
     let secs: u16 =
         setting("POST_TIMEOUT").parse().map_err(|_| bad_argument("POST_TIMEOUT is not a number"))?;
 
-    let client = Direct::new(&url.origin, environment);
+    let client = HttpClient::new(&url.origin, environment);
     // This chooses the proxy and reads the trust store, so that a dry run checks both.
     client.agent().map_err(explain)?;
     if environment.is_on("PICORED_DRY_RUN") {
@@ -97,13 +95,10 @@ fn bad_argument(why: &str) -> PostError {
     PostError(CurlCode::BadArgument, why.into())
 }
 
-/// Gives a failure the exit code that curl would use.
-fn explain(failure: SendFailure) -> PostError {
-    let is_tls = matches!(failure, SendFailure::Tls(_));
-    let (SendFailure::Tls(fault) | SendFailure::Fault(fault)) = failure;
+fn explain(fault: HttpFault) -> PostError {
     let no_answer = |why| PostError(CurlCode::NoAnswer, why);
     match fault {
-        HttpFault::Setting(why) if is_tls => PostError(CurlCode::NoTrustStore, why),
+        HttpFault::NoTrustStore(why) => PostError(CurlCode::NoTrustStore, why),
         // The URL and the headers have been checked already, so the only setting that can be wrong here is the proxy.
         HttpFault::Setting(why) => PostError(CurlCode::BadProxy, why),
         HttpFault::Untrusted(why) => PostError(CurlCode::Untrusted, why),

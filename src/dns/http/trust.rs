@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use crate::check::https::BUNDLES;
 use crate::driver::disk::files::{head_of, reason};
-use ureq::tls::{Certificate, PemItem, parse_pem};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 
 use crate::dns::environment::Environment;
 
@@ -16,7 +17,7 @@ const FILE_MAX: usize = 4 << 20;
 const FILES_MAX: usize = 2_000;
 
 /// The trusted certificates. The error is a message for the operator.
-pub fn roots(environment: &Environment) -> Result<Vec<Certificate<'static>>, String> {
+pub fn roots(environment: &Environment) -> Result<Vec<CertificateDer<'static>>, String> {
     let mut roots = Vec::new();
 
     // Read one bundle: the file that a variable names, or else the first of the usual system files that can be read.
@@ -49,12 +50,6 @@ fn files_in(folders: &str) -> Vec<PathBuf> {
 }
 
 /// The certificates in a PEM file, up to its first invalid entry.
-fn read(path: &Path) -> std::io::Result<Vec<Certificate<'static>>> {
-    let mut certificates = Vec::new();
-    for item in parse_pem(&head_of(path, FILE_MAX)?).map_while(Result::ok) {
-        if let PemItem::Certificate(certificate) = item {
-            certificates.push(certificate);
-        }
-    }
-    Ok(certificates)
+fn read(path: &Path) -> std::io::Result<Vec<CertificateDer<'static>>> {
+    Ok(CertificateDer::pem_slice_iter(&head_of(path, FILE_MAX)?).map_while(Result::ok).collect())
 }

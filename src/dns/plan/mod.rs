@@ -39,11 +39,13 @@ pub enum NameObstacle {
     Alias { name: String, target: String },
     /// The name belongs to `zone`, a separate zone that an NS record splits off from this one.
     Delegated { name: String, zone: String },
+    /// The provider's adapter has found something else.
+    Other { name: String, why: String },
 }
 
 impl NameObstacle {
     pub fn name(&self) -> &str {
-        let (Self::Alias { name, .. } | Self::Delegated { name, .. }) = self;
+        let (Self::Alias { name, .. } | Self::Delegated { name, .. } | Self::Other { name, .. }) = self;
         name
     }
 }
@@ -73,6 +75,11 @@ pub fn plan(zone: &str, names: &[String], records: &[Record], wanted: &WantedRec
 fn obstacle(zone: &str, name: &str, records: &[Record]) -> Option<NameObstacle> {
     if let Some(target) = alias_of(name, records) {
         return Some(NameObstacle::Alias { name: name.into(), target: target.into() });
+    }
+    for record in records.iter().filter(|record| record.name == name) {
+        if let RecordData::Obstacle(why) = &record.data {
+            return Some(NameObstacle::Other { name: name.into(), why: why.clone() });
+        }
     }
     let is_zone = |owner: &&str| {
         records.iter().any(|record| record.name == *owner && record.data == RecordData::NameServer)

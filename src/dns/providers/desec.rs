@@ -188,7 +188,8 @@ impl Provider for Desec<'_> {
         }
     }
 
-    fn is_atomic(&self) -> bool {
+    /// One request changes all names of the zone, and the API answers only after applying it.
+    fn confirms_writes(&self) -> bool {
         true
     }
 }

@@ -8,6 +8,7 @@ mod desec;
 mod digitalocean;
 mod gandi;
 mod hetzner;
+mod lexicon;
 mod nsupdate;
 mod pages;
 mod powerdns;
@@ -18,12 +19,13 @@ use crate::dns::profile::Profile;
 use crate::dns::update::Provider;
 
 /// All providers: the facts about each, and the function that creates its adapter.
-pub const ALL: [(&Profile, Connect); 7] = [
+pub const ALL: [(&Profile, Connect); 8] = [
     (&cloudflare::PROFILE, cloudflare::connect),
     (&desec::PROFILE, desec::connect),
     (&digitalocean::PROFILE, digitalocean::connect),
     (&gandi::PROFILE, gandi::connect),
     (&hetzner::PROFILE, hetzner::connect),
+    (&lexicon::PROFILE, lexicon::connect),
     (&nsupdate::PROFILE, nsupdate::connect),
     (&powerdns::PROFILE, powerdns::connect),
 ];

@@ -8,7 +8,7 @@ mod changes;
 mod failures;
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::sync::Mutex;
 
@@ -50,6 +50,10 @@ pub struct RunReport {
     changes: Mutex<BTreeMap<String, String>>,
     /// The same for the writes that were sent, but not answered.
     uncertain: Mutex<BTreeMap<String, String>>,
+    /// For each name whose failover is slow, the TTL that is to blame.
+    slow: Mutex<BTreeMap<String, String>>,
+    /// The lines that were printed before the last one.
+    notes: Mutex<BTreeSet<String>>,
 }
 
 /// The result of a successful run.
@@ -77,12 +81,24 @@ impl RunReport {
             names,
             changes: Mutex::default(),
             uncertain: Mutex::default(),
+            slow: Mutex::default(),
+            notes: Mutex::default(),
         }
     }
 
-    /// Prints a line that is not the last.
+    /// Prints a line that is not the last, unless it was printed before.
     pub fn note(&self, text: &str) {
-        let _ = writeln!(io::stdout(), "{}", self.one_line(text));
+        if lock(&self.notes).insert(text.into()) {
+            let _ = writeln!(io::stdout(), "{}", self.one_line(text));
+        }
+    }
+
+    /// Notes the TTL that makes the failover of `name` slow, or that there is none. The last line warns of it, because
+    /// the log, `doctor` and deploy show only that line.
+    pub fn handle_slow_ttl(&self, name: &str, ttl: Option<String>) {
+        let mut slow = lock(&self.slow);
+        slow.remove(name);
+        slow.extend(ttl.map(|ttl| (name.into(), ttl)));
     }
 
     /// Notes how the records of `name` have changed since they were first read.
@@ -100,7 +116,7 @@ impl RunReport {
     /// Prints the last line. Returns the exit code.
     pub fn finish(&self, result: Result<RunOutcome>) -> u8 {
         let (changes, names) = (self.changes_text(&self.changes), words(&self.names));
-        let line = match result {
+        let mut line = match result {
             Err(error) => return self.fail(&error, &changes),
             Ok(RunOutcome::NotCompared) => format!("not compared, to keep requests for a failover: {names}"),
             Ok(RunOutcome::Compared) if changes.is_empty() => {
@@ -108,6 +124,9 @@ impl RunReport {
             }
             Ok(RunOutcome::Compared) => changes,
         };
+        for (names, ttl) in grouped(&Vec::from_iter(lock(&self.slow).iter())) {
+            add_sentence(&mut line, &format!("Failover of {names} is slow with {ttl}"));
+        }
         let _ = writeln!(io::stdout(), "{line}");
         0
     }

@@ -47,7 +47,7 @@ pub fn run(
     let provider = &*connect(Context { profile, environment, settings, account, deadline, report })?;
     let mut wanted = settings::wanted(profile, environment, &settings.names)?;
     // If the provider has no room for all addresses, the run writes those that fit, and fails afterwards.
-    let excess = provider.cut_to_fit(&mut wanted);
+    let excess = provider.fit(&mut wanted);
 
     // A rival is a node on the other side of a network split that writes the same records.
     let may_have_rival = may_have_rival(environment);

@@ -49,6 +49,11 @@ impl Settings {
         })
     }
 
+    /// Whether a run may write the records of `name`: it is listed, or takes the place of a listed `www` name.
+    pub fn may_write(&self, name: &str) -> bool {
+        self.names.iter().any(|listed| listed == name || self.follows(listed, name))
+    }
+
     /// Whether `target` is to be updated in place of `name`, which is a CNAME that points to it.
     pub fn follows(&self, name: &str, target: &str) -> bool {
         self.follows_www && name.strip_prefix("www.") == Some(target)

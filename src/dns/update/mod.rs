@@ -134,6 +134,7 @@ impl<'a> Update<'a> {
                  DNS_NAME, or delete the CNAME",
                 if target.contains('.') { normal(target) } else { self.zone.absolute(target) }
             ),
+            NameObstacle::Other { name, why } => format!("{name}: {why}"),
             NameObstacle::Delegated { name, zone } => {
                 let advice = match self.task.settings.zone {
                     Some(_) => "set DNS_ZONE to it, or leave DNS_ZONE out",

@@ -32,9 +32,8 @@ pub trait Provider: Sync {
     /// Finds out whether the token may write, without changing anything. Returns a line that says so.
     fn test_token(&self, update: &Update<'_>) -> Result<String>;
 
-    /// Whether a single request changes all names of the zone, and the API answers only after applying it. The records
-    /// then need not be read again to confirm a write.
-    fn is_atomic(&self) -> bool {
+    /// Whether `write` itself makes sure that the changes were applied, so that the records need not be read again.
+    fn confirms_writes(&self) -> bool {
         false
     }
 
@@ -43,9 +42,9 @@ pub trait Provider: Sync {
         false
     }
 
-    /// Removes from `wanted` the addresses that exceed the provider's limit for one name. If it removes any, it returns
-    /// the error with which the run ends after writing the rest.
-    fn cut_to_fit(&self, _wanted: &mut WantedRecords) -> Option<Error> {
+    /// Fits `wanted` to the provider's limits. If that leaves out addresses, it returns the error with which the run ends
+    /// after writing the rest.
+    fn fit(&self, _wanted: &mut WantedRecords) -> Option<Error> {
         None
     }
 }

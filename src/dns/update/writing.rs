@@ -31,14 +31,17 @@ impl Update<'_> {
         let provider = self.task.provider;
         provider.write(self, plan)?;
 
-        // Read the records again if the run confirms its writes. An atomic provider's answer is confirmation enough.
-        let confirms = self.task.reads_again && !provider.is_atomic();
+        // Read the records again if the run confirms its writes.
+        let confirms = self.task.reads_again && !provider.confirms_writes();
         // Read them again too if someone else has changed them meanwhile, or if a write was refused.
         let is_unsure = self.is_disturbed || !self.refused_writes.is_empty();
-        if confirms || is_unsure {
-            self.records = read(provider, self.zone, &self.names)?;
-            self.report_changes();
-        }
+        if confirms || is_unsure { self.read_again() } else { self.plan() }
+    }
+
+    /// Reads the records again. Returns what is left to do.
+    pub fn read_again(&mut self) -> Result<WritePlan> {
+        self.records = read(self.task.provider, self.zone, &self.names)?;
+        self.report_changes();
         self.plan()
     }
 
@@ -54,8 +57,9 @@ impl Update<'_> {
         if !self.refused_writes.is_empty() {
             // `Busy` means that a record was locked or broken for the moment.
             let is_temporary = self.refused_writes.iter().any(|refusal| refusal.kind == ErrorClass::Busy);
-            let texts: Vec<&str> =
-                self.refused_writes.iter().map(|refusal| refusal.message.as_str()).collect();
+            let mut texts =
+                Vec::from_iter(self.refused_writes.iter().map(|refusal| refusal.message.as_str()));
+            texts.dedup();
             return Error::new(
                 if is_temporary { ErrorClass::Busy } else { ErrorClass::Refused },
                 texts.join("; "),

@@ -125,13 +125,13 @@ fn prepare(request: &ExecRequest) -> Result<(PathBuf, Command), Failure> {
     Ok((program, command))
 }
 
-/// Tells the `handler` in its environment where `picored-dns` is, because the children's PATH need not have this
-/// program's folder. It fails if that program is unsafe to run, and the handler's script is known to start it.
+/// Tells the `handler` in its environment where picored and `picored-dns` are, because the children's PATH need not have this
+/// program's folder. It fails if `picored-dns` is unsafe to run, and the handler's script is known to start it.
 fn name_dns_program(command: &mut Command, handler: &Path) -> Result<(), Failure> {
+    command.env(POST_PROGRAM_VARIABLE, files::own_program());
     let Ok(dns_program) = files::dns_program() else { return Ok(()) };
     match files::check_program(&dns_program) {
-        // The second variable is for the scripts that can also do without the program.
-        Ok(()) => command.env(DNS_PROGRAM_VARIABLE, &dns_program).env(POST_PROGRAM_VARIABLE, &dns_program),
+        Ok(()) => command.env(DNS_PROGRAM_VARIABLE, &dns_program),
         Err(text) if files::starts_dns_program(handler) => return Err(cannot_run(text)),
         // The program is unsafe, and this handler does not start it directly. But it may call a shipped handler that
         // does. The value `refused` makes that one fail, instead of searching for the program.

@@ -1,4 +1,4 @@
-//! Tests TLS, the settings for certificates, and proxies. They are curl's, which the handlers once used for all requests.
+//! Tests TLS, the settings for certificates, and proxies.
 
 use std::fs;
 use std::net::TcpStream;
@@ -10,7 +10,7 @@ use super::clouds::{CLOUDFLARE, Mock, set, with};
 use super::stage::Run;
 use crate::support::{Folder, Server, Shell, free_port, run, skip, soon, which};
 
-/// A CA with a certificate for the API, and a self-signed one that only curl can verify.
+/// A CA with a certificate for the API, and a self-signed one as `openssl req -x509` makes it.
 pub const CERTIFICATES: &str = "new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
     mkdir roots && $new -keyout ca.key -out roots/ca.pem -subj /CN=authority &&
     $new -keyout api.key -out api.crt -subj /CN=api -CA roots/ca.pem -CAkey ca.key \
@@ -63,19 +63,16 @@ impl Stage<'_> {
         Front::start(&self.folder, upstream, log, certificate)
     }
 
-    fn run_with_curl(&self, host: &str, front: &Front) -> Run {
-        let url = format!("https://{host}:{}/client/v4", front.port);
-        self.mock.run(self.shell, "192.0.2.1").env("CLOUDFLARE_URL", &url)
-    }
-
     fn run(&self, host: &str, front: &Front) -> Run {
-        self.run_with_curl(host, front).env("PATH", &self.tools.path.display().to_string())
+        let url = format!("https://{host}:{}/client/v4", front.port);
+        let run = self.mock.run(self.shell, "192.0.2.1").env("CLOUDFLARE_URL", &url);
+        run.env("PATH", &self.tools.path.display().to_string())
     }
 }
 
 fn with_stage(test: impl Fn(&Stage<'_>) + Sync) {
-    if which("openssl").and(which("curl")).is_none() {
-        return skip("openssl or curl is not installed; scripts/dev/setup does it");
+    if which("openssl").is_none() {
+        return skip("openssl is not installed; scripts/dev/setup does it");
     }
     with(&[CLOUDFLARE], &json!({}), |mock, shell| {
         let folder = Folder::public();
@@ -105,12 +102,10 @@ fn a_run_needs_no_curl_and_trusts_what_the_variables_name() {
 }
 
 #[test]
-fn curl_takes_over_for_a_certificate_that_rustls_refuses() {
+fn a_self_signed_certificate_is_trusted_only_if_it_is_named() {
     with_stage(|stage| {
         let api = stage.front(stage.mock.port, "tls", Some("own.pem"));
-        let run = |trusted: &str| {
-            stage.run_with_curl("localhost", &api).env("CURL_CA_BUNDLE", &stage.path(trusted))
-        };
+        let run = |trusted: &str| stage.run("localhost", &api).env("CURL_CA_BUNDLE", &stage.path(trusted));
         run("roots/ca.pem").ends_with(1).says("not trusted");
         assert_eq!(stage.mock.log().len(), 0);
 

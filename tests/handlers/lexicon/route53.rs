@@ -125,8 +125,14 @@ fn follows_the_set(moto: &Moto, library: &str, zone: &str) {
     ];
     let public = moto.zone(zone, false, &old);
     let run = || moto.run(library, "192.0.2.1 192.0.2.2").env("DNS_NAME", &format!("www.{zone} *.{zone}"));
+    let (before, writes) = (moto.records(&public), moto.writes());
+    run().env("PICORED_DRY_RUN", "1").ends_with(0).says("may write").says("would change TTL 3600 -> 60");
+    assert_eq!(
+        (moto.records(&public), moto.writes()),
+        (before, writes + 2),
+        "a refused deletion for each name"
+    );
     let writes = moto.writes();
-    run().env("PICORED_DRY_RUN", "1").ends_with(0).says("would change TTL 3600 -> 60");
     assert_eq!(
         run().ends_with(0).last_line(),
         format!(
@@ -163,7 +169,7 @@ fn refuses_what_it_would_damage(moto: &Moto) {
         .ends_with(1)
         .says("a.odd.test: its A record is an alias")
         .says("b.odd.test: its A record is an alias or has a routing policy")
-        .says("c.odd.test: it has a CNAME");
+        .says("there is a CNAME at c.odd.test");
     run().env("LEXICON_ROUTE53_ZONE_ID", "Z1").ends_with(78).says("DNS_ZONE must be set");
     let anonymous =
         run().env("LEXICON_ROUTE53_AUTH_ACCESS_KEY", "").env("LEXICON_ROUTE53_AUTH_ACCESS_SECRET", "");

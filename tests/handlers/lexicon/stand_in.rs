@@ -181,7 +181,7 @@ fn the_last_line_of_a_dry_run_warns_of_a_slow_ttl() {
         ("ovh", both("192.0.2.1"), DEFAULT_TTL),
         ("netcup", json!([]), DEFAULT_TTL),
         ("vultr", both("192.0.2.2"), "a TTL of 3600 s; lower it to 60 s at the provider"),
-        ("namesilo", json!([]), "a TTL of 3600 s, the usual minimum at namesilo"),
+        ("namesilo", json!([]), "a TTL of 3600 s, the provider's usual minimum"),
     ] {
         api.reset("", &records);
         let run = api.run(DEBIAN, provider, "192.0.2.1").env("DNS_NAME", BOTH);
@@ -227,7 +227,7 @@ fn a_dry_run_refuses_a_bare_domain_that_the_library_cannot_change() {
     let Some(api) = Api::start() else { return };
     api.reset("", &json!([]));
     let run = api.run(CURRENT, "timeweb", "192.0.2.1").env("LEXICON_TIMEWEB_AUTH_TOKEN", SECRET);
-    run.env("DNS_NAME", "example.test").env("PICORED_DRY_RUN", "1").ends_with(78).says("bare domain");
+    run.env("DNS_NAME", "example.test").env("PICORED_DRY_RUN", "1").ends_with(1).says("bare domain");
 }
 
 #[test]
@@ -243,9 +243,10 @@ fn porkbun_is_read_only_after_a_write_and_asked_again_when_busy() {
 #[test]
 fn the_last_address_stays_until_a_new_one_is_listed() {
     let Some(api) = Api::start() else { return };
-    for (fault, code, why) in
-        [("ignores additions", 75, "still differ: A 192.0.2.1"), ("refuses additions", 1, "the zone is full")]
-    {
+    for (fault, code, why) in [
+        ("ignores additions", 75, "still differ, www.example.test A: 192.0.2.1"),
+        ("refuses additions", 1, "the zone is full"),
+    ] {
         api.reset(fault, &www(&["192.0.2.1"]));
         let ended = api.run(DEBIAN, "vultr", "192.0.2.2").ends_with(code);
         ended.says(why).keeps_quiet_about("already made");
@@ -291,7 +292,7 @@ fn a_zone_that_hangs_ends_the_run_in_time_and_does_not_block_another() {
     api.reset("other.test hangs", &www(&["192.0.2.1"]));
     let run = api.run(DEBIAN, "vultr", "192.0.2.2").env("DNS_NAME", "www.other.test www.example.test");
     let ended = run.env("DNS_TIMEOUT", "5").ends_with(75);
-    ended.says("DNS_TIMEOUT (5 s) expired before www.other.test could").says("added A 192.0.2.2");
+    ended.says("no answer within DNS_TIMEOUT (5 s) (affects ").says("added A 192.0.2.2");
     assert!(ended.took < Duration::from_secs(15), "took {:?}", ended.took);
     assert_eq!(api.state("records"), www(&["192.0.2.2"]));
 }

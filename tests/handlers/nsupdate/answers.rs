@@ -163,7 +163,7 @@ fn an_unwritable_name_does_not_block_the_other_names() {
             assert_eq!(end(&mut bind.handler(shell, "192.0.2.1 192.0.2.9")).0, 0);
             let names = format!("{other} {NAME}");
             let (exit, said) = end(bind.handler(shell, "192.0.2.1").env("DNS_NAME", names));
-            assert!(exit == 1 && said.contains(&format!("{other}: ")), "{said}");
+            assert!(exit == 1 && said.contains(&format!(" {other}")), "{said}");
             assert!(said.ends_with(&format!("{NAME}: removed A 192.0.2.9")), "{said}");
             assert_eq!(bind.records("A"), ["192.0.2.1"]);
         }

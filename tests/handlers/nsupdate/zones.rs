@@ -31,7 +31,8 @@ fn a_zone_that_is_refused_delegated_or_missing_does_not_stop_the_others() {
         for part in [
             "127.0.0.1 answers REFUSED for www.example.org",
             "other servers for far.example.test",
-            "nothing was written (affects near.example.test)",
+            "says REFUSED for www.near.example.test",
+            "must be the primary (affects near.example.test)",
             "Changes already made: www.example.test: added A 192.0.2.1",
         ] {
             assert!(said.contains(part), "{part:?} is missing: {said}");
@@ -50,7 +51,7 @@ fn the_bare_domain_is_written_in_place_of_a_www_that_has_a_cname_of_its_own() {
 
         handler.env("DNS_FOLLOW_WWW", "1").env("DNS_NAME", "www.v4.example.test www.wild.example.test");
         let (exit, said) = run(&mut handler);
-        assert!(exit == 0 && said.starts_with("v4.example.test: added A 192.0.2.1"), "{said}");
+        assert!(exit == 0 && said.contains("\nv4.example.test: added A 192.0.2.1"), "{said}");
         assert_eq!(bind.dig("www.v4.example.test", "A", "+short").trim_end(), "v4.example.test.\n192.0.2.1");
         assert_eq!(bind.dig("www.wild.example.test", "A", "+short").trim_end(), "192.0.2.1");
     });

@@ -21,9 +21,7 @@ use crate::time::Instant;
 
 /// The variable that gives a handler the path of `picored-dns`.
 pub const DNS_PROGRAM_VARIABLE: &str = "PICORED_DNS_PROGRAM";
-/// A second variable with the same path, for a script that can also work without `picored-dns`, such as the webhook
-/// handler. Such a script must not use [`DNS_PROGRAM_VARIABLE`], because picored refuses a script that names that
-/// variable if the program is missing.
+/// The variable that gives a handler the path of picored itself, for `picored post`. An alert thus needs no second file.
 pub const POST_PROGRAM_VARIABLE: &str = "PICORED_POST_PROGRAM";
 
 /// What the driver starts. The driver adds PATH, LANG, HOME, [`DNS_PROGRAM_VARIABLE`] and [`POST_PROGRAM_VARIABLE`]. It

@@ -91,7 +91,7 @@ impl Provider for Hetzner<'_> {
 
     /// Keeps at most [`RECORDS_MAX`] addresses of each type, and returns an error if any were left out. The API would
     /// refuse a larger set as a whole, so the addresses of failed servers would stay in DNS.
-    fn cut_to_fit(&self, wanted: &mut WantedRecords) -> Option<Error> {
+    fn fit(&self, wanted: &mut WantedRecords) -> Option<Error> {
         let [ipv4, ipv6] = Family::ALL.map(|family| wanted.of_family(family));
         let count = ipv4.len().max(ipv6.len());
         wanted.addresses =

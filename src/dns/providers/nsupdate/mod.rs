@@ -66,10 +66,8 @@ impl Provider for DynamicUpdate<'_> {
     }
 
     fn read(&self, zone: &Zone, names: &[String]) -> Result<Vec<Record>> {
-        let listed = &self.context.settings.names;
         // The names between these and the zone need no query, because each answer shows a zone that begins there.
-        let owners =
-            names.iter().filter(|name| listed.contains(name) || listed.contains(&format!("www.{name}")));
+        let owners = names.iter().filter(|name| self.context.settings.may_write(name));
 
         let mut records = Vec::new();
         for name in owners {
@@ -141,7 +139,9 @@ impl DynamicUpdate<'_> {
     fn is_from_wildcard(&self, zone: &Zone, name: &str, kind: Rtype) -> Result<bool> {
         match self.server.update(&zone.name, &[Instruction::Require(name, kind)]) {
             Err(error) if server::has_code(&error, Rcode::NXRRSET) => {
-                self.context.report.note(&format!("a wildcard answers for {name}"));
+                if self.context.settings.is_dry_run {
+                    self.context.report.note(&format!("a wildcard answers for {name}"));
+                }
                 Ok(true)
             }
             // The write will meet the same refusal, and name it.

@@ -102,9 +102,10 @@ impl NameServer {
             Rcode::REFUSED => Err(Error::refused(format!(
                 "{server} answers REFUSED for {name}: it has no zone for it, or does not allow queries from this machine"
             ))),
-            code => Err(self
-                .bad_key(&reply)
-                .unwrap_or(Error::refused(format!("{server} answers {code} for {name}")))),
+            code => Err(self.bad_key(&reply).unwrap_or_else(|| {
+                // PowerDNS answers a wrong signature with NOTAUTH, and does not say why.
+                Error::refused(format!("{server} answers {code} for {name} to {}", self.sender()))
+            })),
         }
     }
 

@@ -17,7 +17,7 @@ mod programs;
 mod reading;
 mod scripts;
 
-pub use dns_program::{DNS_PROGRAM, PATH, dns_program, starts_dns_program};
+pub use dns_program::{DNS_PROGRAM, PATH, dns_program, own_program, starts_dns_program};
 pub use load_error::{LoadError, LoadErrorKind};
 pub use loading::load;
 pub(crate) use loading::{load_parts, load_parts_from, load_staged};

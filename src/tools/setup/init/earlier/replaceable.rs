@@ -1,7 +1,7 @@
 //! The settings that `init --output` may replace even in a file that the operator has edited.
 //!
-//! Those are the servers, and the values that init has derived from them. Each function removes such settings from the `old` file's JSON. The caller then requires that the `new`
-//! file has all settings that are left.
+//! Those are the servers, and the values that init has derived from them. Each function removes such settings from the
+//! `old` file's JSON. The caller then requires that the `new` file has all settings that are left.
 //!
 //! For example, `"DNS_TYPES": "A"` is removed if init would have written that for the old servers. If init would have
 //! written something else, the operator must have chosen it, and it stays.
@@ -59,6 +59,12 @@ pub fn drop_derived(old: &mut Value) {
         name_server = name_server.or(server.and_then(|server| server.parse().ok()));
         let types = families::record_types(&nodes).into();
         remove_if_equal(old, &format!("/handlers/{handler}/env"), "DNS_TYPES", &types);
+    }
+
+    // The advice in this comment depends on the version.
+    if old["// handlers"].as_str().is_some_and(|text| text.starts_with("If /etc/picored/handlers is missing"))
+    {
+        remove(old, "", "// handlers");
     }
 
     // `//witness` is the setting as a comment, in the file that init prints for editing.

@@ -1,5 +1,4 @@
-//! Sends requests from this process, with the HTTP client ureq and the TLS library rustls. `curl.rs` is the other way
-//! to send them.
+//! Sends requests with the library ureq.
 
 use core::time::Duration;
 use std::io::ErrorKind;
@@ -7,11 +6,11 @@ use std::sync::OnceLock;
 
 use crate::driver::net::error_text;
 use ureq::http;
-use ureq::tls::{RootCerts, TlsConfig};
-use ureq::unversioned::transport::DefaultConnector;
+use ureq::unversioned::transport::{ConnectProxyConnector, Connector, SocksConnector, TcpConnector};
 use ureq::{Agent, AsSendBody, Error, Timeout};
 
 use super::eyeballs::HappyEyeballs;
+use super::tls::TlsConnector;
 use super::{HttpFault, HttpReply, HttpRequest, REPLY_MAX, proxy, trust};
 use crate::dns::environment::Environment;
 
@@ -24,28 +23,19 @@ const BUFFER_SIZE: usize = 32 << 10;
 const CONNECTIONS_MAX: usize = 32;
 
 /// A client for one base URL.
-pub struct Direct<'a> {
+pub struct HttpClient<'a> {
     url: String,
     environment: &'a Environment,
     /// The HTTP client. It is made on first use, so that a run that sends nothing does not read the trust store.
-    agent: OnceLock<Result<Agent, SendFailure>>,
+    agent: OnceLock<Result<Agent, HttpFault>>,
 }
 
-/// Why a request has got no reply.
-#[derive(Clone)]
-pub enum SendFailure {
-    /// No TLS session could be set up. The request was not sent, so the caller may try it with curl.
-    Tls(HttpFault),
-    /// Any other failure.
-    Fault(HttpFault),
-}
-
-impl<'a> Direct<'a> {
+impl<'a> HttpClient<'a> {
     pub fn new(url: &str, environment: &'a Environment) -> Self {
         Self { url: url.into(), environment, agent: OnceLock::new() }
     }
 
-    pub fn send(&self, request: &HttpRequest<'_>) -> Result<HttpReply, SendFailure> {
+    pub fn send(&self, request: &HttpRequest<'_>) -> Result<HttpReply, HttpFault> {
         let agent = self.agent()?;
         let mut head =
             http::Request::builder().method(request.method.as_str()).uri([&self.url, request.path].concat());
@@ -61,25 +51,24 @@ impl<'a> Direct<'a> {
     }
 
     /// The HTTP client. The first call chooses the proxy and reads the trust store, but opens no connection.
-    pub fn agent(&self) -> Result<&Agent, SendFailure> {
-        self.agent.get_or_init(|| self.new_agent()).as_ref().map_err(SendFailure::clone)
+    pub fn agent(&self) -> Result<&Agent, HttpFault> {
+        self.agent.get_or_init(|| self.new_agent()).as_ref().map_err(HttpFault::clone)
     }
 
-    fn new_agent(&self) -> Result<Agent, SendFailure> {
-        let proxy = proxy::for_url(&self.url, self.environment)
-            .map_err(|why| SendFailure::Fault(HttpFault::Setting(why)))?;
+    fn new_agent(&self) -> Result<Agent, HttpFault> {
+        let proxy = proxy::for_url(&self.url, self.environment).map_err(HttpFault::Setting)?;
         let has_tls_proxy =
             proxy.as_ref().is_some_and(|proxy| proxy.protocol() == ureq::ProxyProtocol::Https);
         let mut roots = Vec::new();
         if self.url.starts_with("https:") || has_tls_proxy {
-            roots =
-                trust::roots(self.environment).map_err(|why| SendFailure::Tls(HttpFault::Setting(why)))?;
+            roots = trust::roots(self.environment).map_err(HttpFault::NoTrustStore)?;
         }
-
-        let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(crate::https::provider::provider());
+        let connector = SocksConnector::default()
+            .chain(ConnectProxyConnector::default())
+            .chain(TcpConnector::default())
+            .chain(TlsConnector::trusting(roots));
 
         let config = Agent::config_builder()
-            .tls_config(tls.root_certs(RootCerts::Specific(roots.into())).build())
             .proxy(proxy)
             .http_status_as_error(false)
             .max_redirects(0)
@@ -88,7 +77,7 @@ impl<'a> Direct<'a> {
             .max_idle_connections_per_host(CONNECTIONS_MAX)
             .input_buffer_size(BUFFER_SIZE)
             .output_buffer_size(BUFFER_SIZE);
-        Ok(Agent::with_parts(config.build(), DefaultConnector::new(), HappyEyeballs::default()))
+        Ok(Agent::with_parts(config.build(), connector, HappyEyeballs::default()))
     }
 }
 
@@ -110,12 +99,11 @@ fn run(
 }
 
 /// Translates an error of ureq.
-fn explain(error: Error) -> SendFailure {
-    let fault = match error {
-        Error::Rustls(error) => return explain_tls(&error),
+fn explain(error: Error) -> HttpFault {
+    match error {
         // An I/O error may wrap an error of rustls.
         Error::Io(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-            Some(error) => return explain_tls(error),
+            Some(error) => explain_tls(error),
             None if error.kind() == ErrorKind::UnexpectedEof => HttpFault::Closed,
             None => HttpFault::Unreachable(error_text(&error)),
         },
@@ -126,26 +114,21 @@ fn explain(error: Error) -> SendFailure {
             HttpFault::Setting("the setting that ends in _URL is not a valid URL".into())
         }
         error => HttpFault::Unreachable(error.to_string()),
-    };
-    SendFailure::Fault(fault)
+    }
 }
 
-/// Translates an error of rustls. It is a [`SendFailure::Tls`] if curl might succeed where rustls has failed.
-fn explain_tls(error: &rustls::Error) -> SendFailure {
+fn explain_tls(error: &rustls::Error) -> HttpFault {
     use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
     use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage, PeerIncompatible};
 
     match error {
-        InvalidCertificate(why) => SendFailure::Tls(HttpFault::Untrusted(why.to_string())),
-        // The operator only sees this text if the caller has found no curl to try.
+        InvalidCertificate(why) => HttpFault::Untrusted(why.to_string()),
         PeerIncompatible(_) | AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion) => {
-            SendFailure::Tls(HttpFault::Unreachable(
-                "its TLS version or cipher is too old, and curl is not installed".into(),
-            ))
+            HttpFault::Unreachable(
+                "its TLS is too old: it must offer TLS 1.3, or TLS 1.2 with ECDHE and GCM".into(),
+            )
         }
-        InvalidMessage(_) => {
-            SendFailure::Fault(HttpFault::Unreachable("this port does not speak TLS".into()))
-        }
-        error => SendFailure::Fault(HttpFault::Unreachable(error.to_string())),
+        InvalidMessage(_) => HttpFault::Unreachable("this port does not speak TLS".into()),
+        error => HttpFault::Unreachable(error.to_string()),
     }
 }
