@@ -115,7 +115,7 @@ pub const PING_TIME_MAX: Duration = Duration::from_secs(3);
 /// The timeout of `picored join` for one target, including the look-up.
 pub const JOIN_TIME_MAX: Duration = Duration::from_secs(20);
 /// The timeout of a whole `ping` or `join` command. Remaining targets are skipped.
-pub const TRYING_TIME_MAX: Duration = Duration::from_secs(120);
+pub const TRYING_TIME_MAX: Duration = Duration::from_mins(2);
 
 // The configuration.
 
@@ -173,9 +173,9 @@ pub const OUTPUT_MAX: usize = 4 * 1024;
 /// Events queued for one `event` handler.
 pub const HANDLER_QUEUE_MAX: usize = 256;
 /// How long an event stays queued. It is long enough for the event to survive a time in which no node runs the handler.
-pub const HANDLER_QUEUE_AGE_MAX: Duration = Duration::from_secs(3_600);
+pub const HANDLER_QUEUE_AGE_MAX: Duration = Duration::from_hours(1);
 /// How long an alert stays queued. This outlasts a mail server that is down all night.
-pub const ALERT_AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
+pub const ALERT_AGE_MAX: Duration = Duration::from_hours(24);
 /// Events in one run of a handler with `group`: enough for a reboot with all apps.
 /// Their text stays below Linux's limit of 128 KiB for a variable.
 pub const GROUP_MAX: usize = 2 * APPS_MAX + 8;
@@ -257,6 +257,6 @@ pub const HISTORY_JOURNAL_MAX: usize = 256 * 1024;
 /// Datagrams read in one iteration of the loop, so that a flood does not delay deadlines.
 pub const PACKETS_PER_TURN: usize = 64;
 /// The minimum time between throttled log lines of one kind.
-pub const LOG_REPEAT: Duration = Duration::from_secs(60);
+pub const LOG_REPEAT: Duration = Duration::from_mins(1);
 /// How late the event loop may wake up before it counts as stalled.
 pub const LATE: Duration = Duration::from_secs(2);

@@ -15,7 +15,7 @@ const RISE_DIVISOR: u32 = 32;
 /// now and then, even without load.
 const MARGIN_MIN: Duration = Duration::from_millis(500);
 /// How long an app counts as busy after a slow response. Each change is gossiped to all nodes, so it must be rare.
-const BUSY_TIME: Duration = Duration::from_secs(60);
+const BUSY_TIME: Duration = Duration::from_mins(1);
 
 /// How the time that a run has taken so far compares with the usual one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -179,12 +179,12 @@ pub fn sample(name: &str) -> String {
 /// The time limit of one test.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 /// The average time between two tests of a site's names. By default, that is one test for every 90 checks.
-const TEST_EVERY: Duration = Duration::from_secs(900);
+const TEST_EVERY: Duration = Duration::from_mins(15);
 /// The longest time between two tests of the same name. The shortest-lived certificates last six days, and their expiry
 /// only counts as near in the last 16 hours. A name must be tested well within that time.
-const ROUND_MAX: Duration = Duration::from_secs(6 * 3_600);
+const ROUND_MAX: Duration = Duration::from_hours(6);
 /// The time after which a test is repeated if it has failed, or has proved nothing.
-const RETRY_AFTER: Duration = Duration::from_secs(60);
+const RETRY_AFTER: Duration = Duration::from_mins(1);
 
 #[cfg(test)]
 mod tests {

@@ -138,4 +138,4 @@ pub fn silence_max(config: &CheckConfig) -> Duration {
 }
 
 /// The upper limit of [`calm_time`], for checks with a long `fastinter`.
-const CALM_TIME_MAX: Duration = Duration::from_secs(600);
+const CALM_TIME_MAX: Duration = Duration::from_mins(10);

@@ -81,4 +81,4 @@ fn describe(schedule: &Schedule) -> String {
 }
 
 /// Once the last failure is this long ago, the text says that the failures have stopped, instead of describing them.
-const CALM_SHOWN_MIN: Duration = Duration::from_secs(60);
+const CALM_SHOWN_MIN: Duration = Duration::from_mins(1);

@@ -189,6 +189,6 @@ pub(super) const FLAKY_POINTS: u16 = 100;
 /// The most bursts that still count as one outage: the outage itself, and one failure shortly before it.
 const OUTAGE_BURSTS_MAX: u8 = 2;
 /// The time without a failure after which earlier failures no longer affect the trend, or explain a new one.
-const QUIET_TIME: Duration = Duration::from_secs(60);
+const QUIET_TIME: Duration = Duration::from_mins(1);
 /// The number of runs at which the counts for the percentage of failures are halved.
 const CHECKS_COUNTED_MAX: u16 = 200;

@@ -121,7 +121,7 @@ fn the_example_is_parsed_as_written() {
     assert_eq!(config.advertise, Some("203.0.113.10:7946".parse().unwrap()));
     assert_eq!((member.join.len(), member.members.len(), member.keys.keys.len()), (3, 3, 1));
     assert_eq!(member.delegate_versions, [2, 5, 5]);
-    assert_eq!(member.forget_after, Duration::from_secs(72 * 3_600));
+    assert_eq!(member.forget_after, Duration::from_hours(72));
     let app = &config.agent.apps[0];
     assert_eq!((app.policy.min_up, &app.policy.all_down), (MinUp::Count(1), &AllDown::Best));
     let attempt::Target::Http(http) = &app.check.checks[1].target else { panic!() };
@@ -130,7 +130,7 @@ fn the_example_is_parsed_as_written() {
         ("www.example.com", "/health", &[200][..])
     );
     assert_eq!(http.body, Body::Contains("OK".into()));
-    assert_eq!(app.check.checks[4].interval, Duration::from_secs(60));
+    assert_eq!(app.check.checks[4].interval, Duration::from_mins(1));
     let [chat, dns, mail] = config.agent.handlers.as_slice() else { panic!() };
     assert_eq!(
         (dns.mode, dns.place, dns.env.len(), dns.user.as_deref()),

@@ -73,7 +73,7 @@ mod tests {
             assert_eq!(duration(text), Some(Duration::from_millis(millis)), "{text}");
             assert_eq!(show_duration(Duration::from_millis(millis)), text);
         }
-        assert_eq!(duration("7d"), Some(Duration::from_secs(7 * 86_400)));
+        assert_eq!(duration("7d"), Some(Duration::from_hours(7 * 24)));
         assert_eq!(duration("15"), Some(Duration::from_secs(15)));
         for wrong in
             ["", "s", "-1s", "1.5s", "10 s", "10S", "1e3", "99999999999999999999s", "18446744073709551615d"]

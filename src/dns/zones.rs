@@ -23,7 +23,7 @@ use crate::dns::update::Provider;
 
 /// How long a remembered answer is used while the provider's rate limit leaves few requests. It lets the many runs of a
 /// deploy share one lookup.
-pub const AGE_MAX: Duration = Duration::from_secs(60);
+pub const AGE_MAX: Duration = Duration::from_mins(1);
 /// How long a remembered answer is used in a failover. It is short, so that a failover does not write to a zone that
 /// has just moved.
 pub const FAILOVER_AGE_MAX: Duration = Duration::from_secs(5);

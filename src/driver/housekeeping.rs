@@ -14,7 +14,7 @@ use crate::time::Instant;
 /// How often the agent is told the date and the machine's addresses. It is short because a machine without a clock
 /// battery learns the date only after booting, and the state file should not keep a wrong date for long.
 const HOUSEKEEPING_INTERVAL: Duration = Duration::from_secs(10);
-const RESCAN_INTERVAL: Duration = Duration::from_secs(60);
+const RESCAN_INTERVAL: Duration = Duration::from_mins(1);
 
 /// When the periodic work was last done.
 pub(super) struct Housekeeping {

@@ -17,7 +17,7 @@ const ABSENCE_FROM: Duration = Duration::from_secs(4);
 /// The length beyond which an absence counts as an outage, like a failure. Packet loss rarely causes such a long one.
 pub const SILENCE_LONG: Duration = Duration::from_secs(10);
 /// How long after a pause a server is likely to pause again.
-const PAUSES_FOR: Duration = Duration::from_secs(3_600);
+const PAUSES_FOR: Duration = Duration::from_hours(1);
 
 /// The recent absences of one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

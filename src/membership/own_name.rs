@@ -10,10 +10,10 @@ use crate::time::Instant;
 use crate::wire::Ping;
 
 /// The longest time between two pings to a node that the cluster knows. The usual time is about one probe interval.
-const PING_GAP_MAX: Duration = Duration::from_secs(60);
+const PING_GAP_MAX: Duration = Duration::from_mins(1);
 /// How long another server's claim to our name counts. Every exchange of member lists repeats the claim, and those are six
 /// minutes apart in the largest clusters.
-const CLAIM_LIFETIME: Duration = Duration::from_secs(600);
+const CLAIM_LIFETIME: Duration = Duration::from_mins(10);
 
 /// The signs of whether the cluster knows this server by its name, or another server.
 #[derive(Debug, Default)]

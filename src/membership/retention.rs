@@ -14,7 +14,7 @@ use crate::limits;
 use crate::time::Instant;
 
 /// How long a tombstone lasts.
-pub(super) const TOMBSTONE_TIME: Duration = Duration::from_secs(24 * 3600);
+pub(super) const TOMBSTONE_TIME: Duration = Duration::from_hours(24);
 
 /// The members that must not be forgotten yet, and those that were forgotten recently.
 #[derive(Default)]

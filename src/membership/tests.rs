@@ -31,7 +31,7 @@ fn config(name: &str, advertise: SocketAddr) -> Config {
         join: Vec::new(),
         members: Vec::new(),
         allow: Vec::new(),
-        forget_after: Duration::from_secs(72 * 3600),
+        forget_after: Duration::from_hours(72),
     }
 }
 

@@ -8,7 +8,7 @@ use super::{Decision, Reason};
 use crate::time::{Instant, earliest};
 
 /// The time over which removals add up.
-pub const WINDOW: Duration = Duration::from_secs(300);
+pub const WINDOW: Duration = Duration::from_mins(5);
 
 /// The sets that one job has had published within [`WINDOW`], oldest first.
 #[derive(Debug, Default)]

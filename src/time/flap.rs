@@ -4,9 +4,9 @@
 use core::time::Duration;
 
 /// An outage is a flap if it follows another within this time.
-pub const WINDOW: Duration = Duration::from_secs(600);
+pub const WINDOW: Duration = Duration::from_mins(10);
 /// Doubling never makes a hold longer than this. If the setting `hold_up` is itself longer, the hold is `hold_up`.
-const HOLD_MAX: Duration = Duration::from_secs(600);
+const HOLD_MAX: Duration = Duration::from_mins(10);
 
 /// How long something stays unpublished after it has recovered: the setting `hold_up`, doubled for each flap in a row.
 pub fn hold(hold_up: Duration, flaps: u32) -> Duration {

@@ -23,7 +23,7 @@ const KEPT: u8 = 6;
 /// The most nodes with a fault at once. The rest are still a majority.
 const TROUBLED_MAX: usize = 9;
 /// The length of one round of faults.
-const TROUBLE_FOR: Duration = Duration::from_secs(240);
+const TROUBLE_FOR: Duration = Duration::from_mins(4);
 /// The time between two faults, and the longest that one lasts.
 const EVERY: Duration = Duration::from_secs(6);
 const LASTS_SECS: usize = 60;

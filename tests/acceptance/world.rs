@@ -30,7 +30,7 @@ const WITNESS_PORT: u16 = 9;
 /// The quiet time before a scenario begins, in which views become stable and state files are written.
 const QUIET: Duration = Duration::from_secs(6);
 /// The time limit for the first publication.
-const STARTED: Duration = Duration::from_secs(60);
+const STARTED: Duration = Duration::from_mins(1);
 /// How long nodes may take to find each other after a cut heals.
 const REUNION_SECS: f64 = 10.0;
 
@@ -347,7 +347,7 @@ impl World {
     /// Waits until node `n` sees node `of` as failed.
     pub fn wait_for_failed(&self, n: u8, of: u8) {
         let what = format!("n{n} to say that n{of} failed");
-        self.wait(&what, Duration::from_secs(60), || self.state(n, of) == "failed");
+        self.wait(&what, Duration::from_mins(1), || self.state(n, of) == "failed");
     }
 
     /// Runs a picored command on node `n` and returns its output.

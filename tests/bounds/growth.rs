@@ -215,7 +215,7 @@ fn a_node_that_knows_a_peer_tries_each_missing_server_once_and_then_few() {
     let (mut now, mut connections) = (NOW, 0);
     exchange(&mut node, &table(1));
 
-    while now < NOW + Duration::from_secs(600) {
+    while now < NOW + Duration::from_mins(10) {
         now = node.next_deadline().expect("the next probe").max(now);
         node.handle_timeout(now);
         // The peer denies every suspicion.

@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::host::{assert_restart_runs_the_new_program, install, replace_program};
 use crate::support::{Daemon, Folder, free_addr, picored, skip, wait_for};
 
-const SOON: Duration = Duration::from_secs(60);
+const SOON: Duration = Duration::from_mins(1);
 
 /// Starts a web server that drops requests for other hosts, like nginx's `return 444`. Setting the returned flag turns
 /// it into a stranger's server, which answers 404.

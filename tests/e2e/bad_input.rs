@@ -62,7 +62,7 @@ fn spoil(rng: &mut Rng, real: &[Vec<u8>]) -> Vec<u8> {
 }
 
 fn wait_until_read(daemon: &Daemon, sent: u64) {
-    wait_for("the packets to be read", Duration::from_secs(60), || {
+    wait_for("the packets to be read", Duration::from_mins(1), || {
         let before = daemon.status()["counters"]["packets_in"].as_u64().unwrap_or(0);
         std::thread::sleep(Duration::from_millis(200));
         let after = daemon.status()["counters"]["packets_in"].as_u64().unwrap_or(0);

@@ -170,7 +170,7 @@ fn cron_replaces_a_stuck_daemon_unless_the_file_is_broken() {
         .stderr(std::process::Stdio::piped())
         .spawn()
         .expect("it starts");
-    wait_for("it to end", Duration::from_secs(60), || {
+    wait_for("it to end", Duration::from_mins(1), || {
         let ended = asks.try_wait().expect("a child").is_some();
         if !ended {
             signal(asks.id(), Signal::STOP);

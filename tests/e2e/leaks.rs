@@ -49,7 +49,7 @@ fn a_thousand_checks_and_a_hundred_runs_leave_nothing_behind() {
             daemon.folder.read("runs").lines().count() > before
         });
     }
-    wait_for("a thousand checks", Duration::from_secs(120), || {
+    wait_for("a thousand checks", Duration::from_mins(2), || {
         let programs = daemon.folder.read("checks").lines().count() as u64;
         programs > 100 && web.served.load(std::sync::atomic::Ordering::SeqCst) + 3 * programs > 1_000
     });

@@ -10,7 +10,7 @@ use crate::support::serf::{self, Agent};
 use crate::support::{Daemon, Folder, free_addr, text, wait_for, within};
 use crate::web::Web;
 
-const SOON: Duration = Duration::from_secs(60);
+const SOON: Duration = Duration::from_mins(1);
 /// So many sites do not fit into the metadata.
 const MANY: usize = 10;
 

@@ -11,7 +11,7 @@ use crate::support::{Daemon, Folder, free_addr, wait_for};
 use serde_json::json;
 
 /// Serf reaps members every 15 s.
-const SOON: Duration = Duration::from_secs(60);
+const SOON: Duration = Duration::from_mins(1);
 
 /// A script's input about one member: the event, Serf's other variables, and the member's line on standard input.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -46,7 +46,7 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
         }
         "state" => {
             let mut node = Play::new(play::config());
-            node.rest(std::time::Duration::from_secs(60));
+            node.rest(std::time::Duration::from_mins(1));
             let alone = std::mem::take(&mut node.stored);
             // Add members that join and fail.
             node.live(&(0..2_000_u32).map(|n| (n * n / 7) as u8).collect::<Vec<_>>());

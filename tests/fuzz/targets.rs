@@ -101,7 +101,7 @@ fn http(bytes: &[u8]) {
 fn configuration(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     match settings(text) {
-        Ok(config) => Play::new(config).rest(Duration::from_secs(120)),
+        Ok(config) => Play::new(config).rest(Duration::from_mins(2)),
         Err(problems) => {
             assert!(!problems.is_empty());
             let lines = text.split('\n').count();
@@ -115,7 +115,7 @@ fn state(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     for config in [config, recorded_config] {
         let Ok(saved) = picored::migrations::state(text) else { return };
-        Play::with_state(config(), saved).rest(Duration::from_secs(120));
+        Play::with_state(config(), saved).rest(Duration::from_mins(2));
     }
 }
 
@@ -127,7 +127,7 @@ fn request(bytes: &[u8]) {
     }
     let mut play = Play::new(config());
     play.request(bytes);
-    play.rest(Duration::from_secs(60));
+    play.rest(Duration::from_mins(1));
 }
 
 /// A program's output reaches logs and terminals without control characters.
@@ -141,7 +141,7 @@ fn output(bytes: &[u8]) {
     let mut play = Play::new(config());
     play.until_it_runs();
     play.run_ends(&exit, bytes);
-    play.rest(Duration::from_secs(60));
+    play.rest(Duration::from_mins(1));
 }
 
 /// The bytes choose a series of inputs for an agent, including peers' records.

@@ -460,7 +460,7 @@ fn expired_certificates_remove_one_server_but_never_the_last() {
         .collect();
     nodes.iter_mut().for_each(Daemon::start);
     let becomes = |wanted: &[&str]| {
-        wait_for(&format!("{wanted:?} in the records"), Duration::from_secs(60), || {
+        wait_for(&format!("{wanted:?} in the records"), Duration::from_mins(1), || {
             let text = fs::read_to_string(&records).unwrap_or_default();
             text.lines().filter(|line| line.starts_with("192.")).collect::<Vec<_>>() == wanted
         });
@@ -471,7 +471,7 @@ fn expired_certificates_remove_one_server_but_never_the_last() {
     ends(0);
     becomes(&["192.0.2.2"]);
     ends(1);
-    wait_for("both to be down, and the last set to be held", Duration::from_secs(60), || {
+    wait_for("both to be down, and the last set to be held", Duration::from_mins(1), || {
         nodes.iter().any(|node| node.log().contains("nothing is removed"))
     });
     becomes(&["192.0.2.2"]);

@@ -15,7 +15,7 @@ const FAILED: Duration = Duration::from_secs(90);
 /// Measured from the start of the new process. memberlist holds the name for 30 s or more.
 const AT_ONCE: Duration = Duration::from_secs(5);
 /// How long the test waits to measure Serf.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 /// A member that came back at a new address.
 struct Moved {

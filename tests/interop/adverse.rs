@@ -37,7 +37,7 @@ fn loss_(setting: &Setting) -> String {
     assert!(lost > 0, "no ping of Serf's was lost");
     net.lose(0);
     // Now suspects can refute, and failed members come back.
-    mixed.wait_for_agreement(Duration::from_secs(60));
+    mixed.wait_for_agreement(Duration::from_mins(1));
     let ours = with_picored(&failures);
     let theirs = failures.len() - ours + alone_failed.len();
     let doubted = with_picored(&suspicions);

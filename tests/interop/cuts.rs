@@ -11,11 +11,11 @@ use crate::support::namespaces::peer::Kind::{Memberlist, Picored, Serf};
 use crate::support::namespaces::peer::Options;
 use crate::watch::{cluster_from, seconds, times};
 
-const CUT: Duration = Duration::from_secs(60);
+const CUT: Duration = Duration::from_mins(1);
 /// The limit for a cluster with picored to heal.
 const WHOLE: Duration = Duration::from_secs(10);
 /// How long the test waits to measure Serf.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 cell!(joiner, "Recovery after picored was cut off for 60 s", super::joiner_);
 fn joiner_(setting: &Setting) -> String {

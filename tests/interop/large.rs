@@ -15,9 +15,9 @@ use crate::watch::{seconds, times};
 
 /// Gossip may miss a member, and among forty the first push/pull comes within 90 s. The limit adds a third for a
 /// busy machine.
-const JOINED: Duration = Duration::from_secs(120);
+const JOINED: Duration = Duration::from_mins(2);
 /// Among forty members a suspicion lasts up to 38 s. Before that, the dead members are probed one by one.
-const FAILED: Duration = Duration::from_secs(120);
+const FAILED: Duration = Duration::from_mins(2);
 /// A packet of this length holds several messages, even with 29 bytes of encryption overhead.
 const SEVERAL: u32 = 300;
 

@@ -144,7 +144,7 @@ fn runner(server: &Machine) -> Option<String> {
 
 fn dns_becomes(desk: &Machine, addresses: &[&str]) {
     let what = format!("DNS to have {addresses:?}");
-    wait_up_to(Duration::from_secs(180), &what, || (dns(desk) == addresses).then_some(()));
+    wait_up_to(Duration::from_mins(3), &what, || (dns(desk) == addresses).then_some(()));
 }
 
 const SELF_SIGNED: &str = "cd /etc/nginx && mv site.pem good.pem &&

@@ -32,7 +32,7 @@ fn no_visitor_gets_the_old_version_from_a_server_that_was_off_during_an_rsync() 
 
     // fra1 comes first by name, so it would publish itself.
     fra1.run(&format!("{FILTER} drop; kill -9 $(cat /run/crond.pid) {}; nginx -s stop", fra1.daemon()));
-    wait_up_to(Duration::from_secs(120), "fra1 to leave DNS", || (dns(desk) == ADDRESSES[..2]).then_some(()));
+    wait_up_to(Duration::from_mins(2), "fra1 to leave DNS", || (dns(desk) == ADDRESSES[..2]).then_some(()));
     let old = nyc1.run("picored __version /var/site/version").replace("version ", "");
     rsync(desk, ADDRESSES[0]);
     rsync(desk, ADDRESSES[1]);

@@ -181,7 +181,7 @@ const ALL: [&str; 3] = ["fra1", "par1", "nyc1"];
 const ADDRESS: &str = "192.0.2.100";
 const NOTHING: Has = Has { address: false, service: false };
 /// On a busy machine, each stall of picored starts the script's wait again.
-const MOVE_MAX: Duration = Duration::from_secs(300);
+const MOVE_MAX: Duration = Duration::from_mins(5);
 
 /// A service that answers with its server's name. It inherits open files, as a careless daemon does.
 /// It takes as long to stop as the page allows.

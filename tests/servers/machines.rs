@@ -375,7 +375,7 @@ fn text(bytes: &[u8]) -> String {
 
 /// Polls `look` for up to a minute, and returns its first result.
 pub fn wait_for<T>(what: &str, look: impl FnMut() -> Option<T>) -> T {
-    wait_up_to(Duration::from_secs(60), what, look)
+    wait_up_to(Duration::from_mins(1), what, look)
 }
 
 pub fn wait_up_to<T>(limit: Duration, what: &str, mut look: impl FnMut() -> Option<T>) -> T {

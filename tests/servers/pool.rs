@@ -328,14 +328,14 @@ fn served_by(desk: &Machine, address: &str) -> Option<String> {
 /// `addresses` must be sorted.
 fn wait_for_dns(net: &Net, addresses: &[&str]) {
     let what = format!("DNS to have {addresses:?}");
-    wait_up_to(Duration::from_secs(180), &what, || (site::dns(net.at("desk")) == addresses).then_some(()));
+    wait_up_to(Duration::from_mins(3), &what, || (site::dns(net.at("desk")) == addresses).then_some(()));
 }
 
 /// The status has no warning, and so no difference in the set-up either.
 fn wait_until_healthy(servers: &[&Machine]) {
     for server in servers {
         let mut shown = String::new();
-        wait_up_to(Duration::from_secs(180), &format!("{} to be healthy", server.name), || {
+        wait_up_to(Duration::from_mins(3), &format!("{} to be healthy", server.name), || {
             let (code, status) = server.code("picored status");
             let summary = status.lines().next().unwrap_or_default();
             if summary != shown {

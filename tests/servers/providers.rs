@@ -498,7 +498,7 @@ fn at_digitalocean(server: &Machine, name: &str) -> Vec<String> {
 }
 
 /// Leaves time for lost gossip, and for the retries of a node that the firewall refuses.
-const PATIENCE: Duration = Duration::from_secs(180);
+const PATIENCE: Duration = Duration::from_mins(3);
 const INSTALL_RELEASED: &str = "/srv/released/scripts/install --program /srv/picored-released";
 /// Finds the program under either prefix, and leaves the daemon's PATH alone.
 const PICORED: &str = "$(command -v picored || echo /opt/bin/picored)";

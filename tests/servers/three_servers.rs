@@ -191,7 +191,7 @@ fn deploy_and_fail_over(net: &Net) {
     desk.run(&format!("{events} >~/events 2>&1 </dev/null &"));
     wait_for("past events", || desk.try_run("grep -q . ~/events").then_some(()));
     net.at("par1").run("nginx -s stop");
-    wait_up_to(Duration::from_secs(120), "par1 to go from DNS", || {
+    wait_up_to(Duration::from_mins(2), "par1 to go from DNS", || {
         assert!(
             !net.at("par1").code("picored status -v").1.contains("does not count yet"),
             "`grace` is over"
@@ -203,9 +203,9 @@ fn deploy_and_fail_over(net: &Net) {
     }
     let has_mail =
         |server: &&str| net.at(server).try_run("grep -q 'par1 is down .* and was removed' /var/mail/root");
-    wait_up_to(Duration::from_secs(60), "a mail about it", || SERVERS.iter().any(has_mail).then_some(()));
+    wait_up_to(Duration::from_mins(1), "a mail about it", || SERVERS.iter().any(has_mail).then_some(()));
     net.at("par1").run("nginx");
-    wait_up_to(Duration::from_secs(120), "par1 to return", || (dns(desk).len() == 3).then_some(()));
+    wait_up_to(Duration::from_mins(2), "par1 to return", || (dns(desk).len() == 3).then_some(()));
 }
 
 /// A change is a reload. A server that refuses it keeps its old file, and so does the one after it.

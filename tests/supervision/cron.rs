@@ -241,7 +241,7 @@ fn started_before_network_and_dns_it_comes_up_by_itself() {
     assert!(!members().contains("\"b\""), "{}", members());
 
     there("named -c /etc/named.conf");
-    wait_for("it to find the other one", Duration::from_secs(120), || {
+    wait_for("it to find the other one", Duration::from_mins(2), || {
         thread::sleep(Duration::from_millis(200));
         members().contains("\"b\"")
     });
@@ -251,7 +251,7 @@ fn started_before_network_and_dns_it_comes_up_by_itself() {
     room.must(
         "ip addr flush dev eth0; ip addr add 10.79.0.3/24 dev eth0; ip route add default via 10.79.0.254",
     );
-    wait_for("the other one to know the new address", Duration::from_secs(240), || {
+    wait_for("the other one to know the new address", Duration::from_mins(4), || {
         thread::sleep(Duration::from_millis(200));
         there("picored -c /etc/b.json members --json").contains("10.79.0.3:7946")
     });

@@ -50,7 +50,7 @@ impl Agent {
         command.stdout(log.try_clone().expect("a file")).stderr(log);
         let process = Some(Server(command.spawn().expect("serf starts")));
         let agent = Self { name: name.into(), addr: addr.into(), rpc, process, folder };
-        wait_for("the agent to answer", Duration::from_secs(60), || agent.state(name) == "alive");
+        wait_for("the agent to answer", Duration::from_mins(1), || agent.state(name) == "alive");
         agent
     }
 

@@ -24,9 +24,9 @@ use crate::time::{Instant, earliest};
 /// The interval between probes of a witness while there is no majority.
 pub const WITNESS_EVERY: Duration = Duration::from_secs(10);
 /// The interval between probes of a witness while there is a majority.
-pub const WITNESS_EVERY_IDLE: Duration = Duration::from_secs(60);
+pub const WITNESS_EVERY_IDLE: Duration = Duration::from_mins(1);
 /// How long after `settle` the node still waits for the first check results of its own apps.
-const FIRST_CHECKS_MAX: Duration = Duration::from_secs(120);
+const FIRST_CHECKS_MAX: Duration = Duration::from_mins(2);
 
 /// The state of the node-wide safety rules.
 pub struct NodeRules {

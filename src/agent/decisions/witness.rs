@@ -8,7 +8,7 @@ use crate::safety;
 use crate::time::Instant;
 
 /// A failure or a recovery is reported after it has lasted this long.
-const REPORT_AFTER: Duration = Duration::from_secs(600);
+const REPORT_AFTER: Duration = Duration::from_mins(10);
 
 /// The witnesses' health, for `status` and the log.
 #[derive(Default)]

@@ -17,7 +17,7 @@ use crate::time::Instant;
 
 /// Consecutive failed checks are not sampled at first, because they may turn out to be an outage. Once their failed
 /// time has reached this limit, they are sampled anyway.
-const STREAK_MAX: Duration = Duration::from_secs(180);
+const STREAK_MAX: Duration = Duration::from_mins(3);
 
 /// The part of one app's history that is still going on.
 #[derive(Default)]

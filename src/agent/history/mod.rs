@@ -39,7 +39,7 @@ use journal::Journal;
 use schedule::RoundSchedule;
 
 /// After a reboot, a machine counts as off until picored has started, but for at most this long after the boot.
-const BOOT_TIME_MAX: Duration = Duration::from_secs(60);
+const BOOT_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// The part of the history's state that is not kept for each app.
 #[derive(Default)]

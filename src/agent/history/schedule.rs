@@ -11,9 +11,9 @@ use crate::rng::Rng;
 use crate::time::Instant;
 
 /// The pause between rounds while nothing changes.
-const IDLE_PAUSE: Duration = Duration::from_secs(600);
+const IDLE_PAUSE: Duration = Duration::from_mins(10);
 /// The longest pause after a problem, so that `status` soon shows when it is fixed.
-const RETRY_PAUSE: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_mins(1);
 /// The pause between quick rounds grows with the cluster. All servers together then make about three rounds a second.
 const PAUSE_PER_MEMBER: Duration = Duration::from_millis(400);
 /// The time after a change at which the file is written again. An earlier write may not show the change: the new state may

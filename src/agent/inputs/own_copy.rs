@@ -12,11 +12,11 @@ use crate::time::Instant;
 /// The number of failed copies in a row that raises the alarm.
 const FAILURES_MAX: u8 = 3;
 /// The time without a complete copy that raises the alarm.
-const SILENCE_MAX: Duration = Duration::from_secs(30 * 60);
+const SILENCE_MAX: Duration = Duration::from_mins(30);
 /// The most seconds of writes that a promotion without a final copy may lose, unless the operator forces it.
 const LOSS_MAX_SECS: u64 = 5 * 60;
 /// For how long clients may still use a standby's address after the primary has returned.
-const LINGER: Duration = Duration::from_secs(5 * 60);
+const LINGER: Duration = Duration::from_mins(5);
 
 /// Whether this standby may have writes of its own, because it has served instead of the primary.
 #[derive(Default)]

@@ -9,7 +9,7 @@ use crate::membership::{Member, State};
 use crate::time::Instant;
 
 /// How long the files may differ before the alarm. It leaves time to install a new file on one server after the other.
-const ALARM_AFTER: Duration = Duration::from_secs(600);
+const ALARM_AFTER: Duration = Duration::from_mins(10);
 /// The same for a server that is too old, or that a file lacks. No certificate challenges are relayed for the latter.
 const URGENT_ALARM_AFTER: Duration = Duration::from_secs(30);
 

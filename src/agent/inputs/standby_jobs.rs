@@ -14,11 +14,11 @@ use crate::safety::role::DataCheck;
 use crate::time::{Instant, earliest};
 
 /// The time from the start of one copy to the start of the next. A long copy is followed by a pause of its own length.
-const COPY_EVERY: Duration = Duration::from_secs(60);
+const COPY_EVERY: Duration = Duration::from_mins(1);
 /// The pause between two look-ups, and between two inspections while the primary's data is in doubt.
 const SHORT_PAUSE: Duration = Duration::from_secs(5);
 /// The pause between two inspections while the primary's data is known to be there.
-const INSPECT_EVERY: Duration = Duration::from_secs(3_600);
+const INSPECT_EVERY: Duration = Duration::from_hours(1);
 
 /// The timers of the children, indexed by [`StandbyJob`].
 #[derive(Default)]

@@ -7,7 +7,7 @@ use crate::time::Instant;
 
 /// How long a [`Reservation`] lasts. That is enough for a reboot and the checks. After a longer absence, the server
 /// that has stood in has the newer data.
-pub const RESERVATION_TIME: Duration = Duration::from_secs(600);
+pub const RESERVATION_TIME: Duration = Duration::from_mins(10);
 
 /// Keeps this server's place in DNS during its turn, for the apps whose only published server it was when the turn
 /// began. The reservation outlasts the turn, until the server is published again.

@@ -19,7 +19,7 @@ const PAUSE_PER_MEMBER: Duration = Duration::from_millis(100);
 /// The longest such pause, and the one after a failure. A request to a dead server may wait for that long.
 const PAUSE_MAX: Duration = Duration::from_secs(15);
 /// The longest pause between two updates of the files.
-const FILES_PAUSE_MAX: Duration = Duration::from_secs(600);
+const FILES_PAUSE_MAX: Duration = Duration::from_mins(10);
 /// The pause between two tests of the hand-over for new peers, for each member. A test sends requests to every peer, so in a
 /// pool the work of all tests grows with the square of its size.
 const TEST_PAUSE_PER_MEMBER: Duration = Duration::from_secs(1);

@@ -16,7 +16,7 @@ fn fails(exit: Exit, output: &str) -> String {
 #[test]
 fn only_the_trampoline_can_report_a_lack_of_resources() {
     let outcome = |output: &[u8]| exec_outcome(&exec(false), &Exit::Code(117), output);
-    assert!(matches!(outcome(b"picored: cannot run /bin/x: out of memory"), Outcome::NoResources(_)));
+    std::assert_matches!(outcome(b"picored: cannot run /bin/x: out of memory"), Outcome::NoResources(_));
     assert_eq!(outcome(b"needs cleaning"), Outcome::Fail("exit 117: needs cleaning".into()));
 }
 

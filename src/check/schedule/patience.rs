@@ -19,7 +19,7 @@ use crate::time::Instant;
 
 /// The longest wait for a late answer. No visitor waits longer, and nginx gives up on an app by then
 /// (`proxy_read_timeout`).
-pub(super) const PATIENCE_MAX: Duration = Duration::from_secs(60);
+pub(super) const PATIENCE_MAX: Duration = Duration::from_mins(1);
 /// While an app hangs, its check makes a long wait only now and then. The time between two such waits is this number
 /// times [`silence_max`], which is ten minutes by default.
 const RETRIAL_PERIODS: u32 = 10;

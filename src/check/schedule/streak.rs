@@ -13,7 +13,7 @@ use crate::time::Instant;
 /// The first value of `startup_interval`. If the check goes down, each further failure doubles that value.
 const STARTUP_INTERVAL_FIRST: Duration = Duration::from_secs(10);
 /// How long a check may be impossible to start before it counts as down.
-pub(super) const UNTRIED_MAX: Duration = Duration::from_secs(600);
+pub(super) const UNTRIED_MAX: Duration = Duration::from_mins(10);
 
 /// A check's current series of equal results, and its state.
 #[derive(Debug)]

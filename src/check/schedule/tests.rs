@@ -77,7 +77,7 @@ fn the_first_run_is_early_and_the_next_ones_are_an_interval_apart() {
 
 #[test]
 fn a_check_made_once_a_day_has_its_first_verdict_soon() {
-    let day = Duration::from_secs(86_400);
+    let day = Duration::from_hours(24);
     let config = CheckConfig { interval: day, ..config(tcp()) };
     // A server that boots slowly does not wait days for its result.
     for (outcomes, verdict, within) in [
@@ -136,7 +136,7 @@ fn a_program_that_kill_does_not_end_goes_on_failing_and_never_overlaps() {
     while check.state() != AppState::Down {
         now = check.next_deadline();
         steps.extend(check.handle_timeout(now, true));
-        assert!(now < Instant::ZERO + Duration::from_secs(60), "never down");
+        assert!(now < Instant::ZERO + Duration::from_mins(1), "never down");
     }
     assert_eq!(steps, [Step::Abort, Step::Kill]);
     check.handle_report(now, pass(), true);
@@ -147,7 +147,7 @@ fn a_program_that_kill_does_not_end_goes_on_failing_and_never_overlaps() {
 #[test]
 fn a_run_longer_than_the_interval_is_followed_at_its_end() {
     let mut check = Schedule::new(
-        &CheckConfig { timeout: Duration::from_secs(60), ..config(exec()) },
+        &CheckConfig { timeout: Duration::from_mins(1), ..config(exec()) },
         &mut Rng::new(1),
         Instant::ZERO,
     );

@@ -24,11 +24,11 @@ const ALARM_WAIT_MAX: Duration = Duration::from_secs(90);
 
 /// How much longer than `group` a message without an alarm waits for DNS to follow. A server that returns has to pass
 /// its checks and `hold_up`.
-pub(super) const RECOVERY_WAIT_MAX: Duration = Duration::from_secs(180);
+pub(super) const RECOVERY_WAIT_MAX: Duration = Duration::from_mins(3);
 
 /// How much longer than `group` a message waits if there are many apps, and it is only about their handlers. In that
 /// time each failed handler has been retried, and the periodic dry runs have reached every handler.
-const HANDLERS_WAIT: Duration = Duration::from_secs(360);
+const HANDLERS_WAIT: Duration = Duration::from_mins(6);
 
 /// The first `site-down` is sent at once. Another one that follows within this time waits this long, to be sent
 /// together with any further ones. Sites on the same servers usually fail within one interval of their checks.

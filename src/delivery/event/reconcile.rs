@@ -25,7 +25,7 @@ use crate::time::Instant;
 
 /// How long a correction waits while the log is ahead. Gossip settles a disagreement within that time. If the log still
 /// seems ahead, a node has started to count its incarnations anew, and waiting longer would not help.
-const OVERRULE_AFTER: Duration = Duration::from_secs(120);
+const OVERRULE_AFTER: Duration = Duration::from_mins(2);
 
 /// How the alert log differs from the current state of a subject.
 enum LogDifference {

@@ -16,7 +16,7 @@ use crate::time::Instant;
 
 /// A run is *missing* if a tag announces it and this node's list lacks it. If no peer has supplied it by its `lost_at`,
 /// the search stops, and begins again after this long.
-const FETCH_AGAIN_AFTER: Duration = Duration::from_secs(60);
+const FETCH_AGAIN_AFTER: Duration = Duration::from_mins(1);
 
 impl EventQueue {
     /// Notes the runs that the peers' tags announce, so that their logs are fetched.

@@ -18,7 +18,7 @@ use crate::membership::State;
 use crate::time::Instant;
 
 /// How long the events of an outage are kept after it is over, because the runner may have died unnoticed.
-const KEEP_ENDED_FOR: Duration = Duration::from_secs(60);
+const KEEP_ENDED_FOR: Duration = Duration::from_mins(1);
 
 /// A runner that has been idle for this long is not between two attempts, nor waiting for another node's log.
 const RUNNER_IDLE_AFTER: Duration = Duration::from_secs(15);

@@ -24,7 +24,7 @@ const TAKEOVER_AFTER: Duration = Duration::from_secs(5);
 
 /// How long the safety rules may delay an alert that no other node can send. After that it is sent all the same. A rule
 /// may block this node until the operator fixes something, and without the alert the operator would never know.
-const ALERT_DELAY_MAX: Duration = Duration::from_secs(60);
+const ALERT_DELAY_MAX: Duration = Duration::from_mins(1);
 
 impl Handler {
     /// Starts a run if one is ready. `findings` are the outages that this pass has found. Only `event` handlers get

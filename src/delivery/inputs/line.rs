@@ -19,7 +19,7 @@ pub const FIRST_FEW: usize = 8;
 const STEP_IN_AFTER: Duration = Duration::from_secs(5);
 /// Each place behind the first few adds this to the wait, so that the nodes step in one by one.
 const WAIT_PER_PLACE: Duration = Duration::from_secs(1);
-const WAIT_MAX: Duration = Duration::from_secs(60);
+const WAIT_MAX: Duration = Duration::from_mins(1);
 
 /// Where this node stands in the line for one tag.
 #[derive(Default, PartialEq)]

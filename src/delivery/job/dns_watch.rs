@@ -21,7 +21,7 @@ const CHECK_LATER_EVERY: Duration = Duration::from_secs(30);
 /// How long the watch pauses after a primary has restored its address. This must be shorter than the time between the
 /// trials in `safety/role/wait.rs`. There, a former primary that has booted publishes itself as a trial, and assumes
 /// that this primary is dead if nobody undoes that.
-const WATCH_REST: Duration = Duration::from_secs(10 * 60);
+const WATCH_REST: Duration = Duration::from_mins(10);
 
 /// One job's watch of DNS.
 #[derive(Default)]

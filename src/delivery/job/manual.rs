@@ -10,7 +10,7 @@ use crate::delivery::runs::context::Pass;
 use crate::time::Instant;
 
 /// How long a `picored sync` stays in effect at most.
-const MANUAL_MAX: Duration = Duration::from_secs(600);
+const MANUAL_MAX: Duration = Duration::from_mins(10);
 
 /// The `picored sync` that is in effect for a job, if there is one.
 #[derive(Default)]

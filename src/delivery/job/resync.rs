@@ -19,9 +19,9 @@ use crate::safety::ranking::Instance;
 use crate::time::{Instant, earliest};
 
 /// The pause between the frequent runs. After [`FREQUENT_FOR`] it doubles with each run, up to `resync`.
-const PAUSE: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_mins(1);
 /// For how long the runs are frequent.
-const FREQUENT_FOR: Duration = Duration::from_secs(15 * 60);
+const FREQUENT_FOR: Duration = Duration::from_mins(15);
 /// A frequent run is skipped if another run ended less than this before it.
 const GAP_MIN: Duration = Duration::from_secs(10);
 

@@ -9,7 +9,7 @@ use crate::time::Instant;
 
 /// The runner needs time to publish a change. So a difference is only reported after the handler's timeout plus this
 /// long.
-const TOLERATED: Duration = Duration::from_secs(60);
+const TOLERATED: Duration = Duration::from_mins(1);
 
 /// One job's watch on the runner's set.
 #[derive(Default)]

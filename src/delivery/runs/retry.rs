@@ -15,21 +15,21 @@ use crate::time::Instant;
 
 /// The backoff after the first failure. It doubles with each further one, up to [`BACKOFF_MAX`].
 const BACKOFF_FIRST: Duration = Duration::from_secs(5);
-const BACKOFF_MAX: Duration = Duration::from_secs(300);
+const BACKOFF_MAX: Duration = Duration::from_mins(5);
 /// Keeps nodes from retrying in step.
 const BACKOFF_JITTER_PERCENT: u32 = 20;
 /// After this many failures in a row, other nodes go first for [`PAUSE`].
 pub const FAILURES_MAX: u32 = 3;
 /// For how long a node that keeps failing lets the others go first.
-const PAUSE: Duration = Duration::from_secs(600);
+const PAUSE: Duration = Duration::from_mins(10);
 /// For how long the others go first after a run has timed out. They are asked at once, because two more timeouts would
 /// take minutes.
-const PAUSE_AFTER_TIMEOUT: Duration = Duration::from_secs(60);
+const PAUSE_AFTER_TIMEOUT: Duration = Duration::from_mins(1);
 /// The prefix of the line with which a run asks to be repeated later. A number of seconds follows, and the run must
 /// exit with 75.
 pub const RETRY_AFTER: &str = "PICORED_RETRY_AFTER=";
 /// For how long in total a job's runs may be postponed before they count as failed.
-const POSTPONED_MAX: Duration = Duration::from_secs(600);
+const POSTPONED_MAX: Duration = Duration::from_mins(10);
 /// For how long in total a run that removes an address may be postponed. It is short, because another node may not have
 /// to wait.
 const REMOVAL_POSTPONED_MAX: Duration = Duration::from_secs(90);
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn a_removal_is_postponed_for_90_s_in_all_and_another_run_for_10_min() {
-        let minute = Duration::from_secs(60);
+        let minute = Duration::from_mins(1);
         for (removes, times) in [(true, 1), (false, 10)] {
             let (mut retry, mut now) = (RetryState::default(), Instant::ZERO);
             while retry.postpone(now, minute, removes) {
@@ -226,7 +226,7 @@ mod tests {
         assert!(!retry.is_paused(Instant::ZERO));
         retry.failed(Instant::ZERO, RunResult::Failure, &mut rng);
         assert!(retry.is_paused(Instant::ZERO + Duration::from_secs(599)));
-        assert!(!retry.is_paused(Instant::ZERO + Duration::from_secs(600)));
+        assert!(!retry.is_paused(Instant::ZERO + Duration::from_mins(10)));
         retry.succeeded();
         assert!(!retry.is_paused(Instant::ZERO));
         assert_eq!(retry.failures, 0);

@@ -13,9 +13,9 @@ use crate::tools::lookup::limits::{Cost, Limit};
 
 /// The longest pause after a refusal. If `Retry-After` is longer, one request is tried after this time, because the
 /// limit may have been raised or the clock changed.
-pub const PAUSE_MAX: Duration = Duration::from_secs(600);
+pub const PAUSE_MAX: Duration = Duration::from_mins(10);
 /// A routine task that has not used the API for this long is forgotten.
-const TASK_LIFETIME: Duration = Duration::from_secs(4 * 86_400);
+const TASK_LIFETIME: Duration = Duration::from_hours(4 * 24);
 /// Requests within this time share an entry of the log.
 pub const ENTRY_LENGTH: Duration = Duration::from_millis(250);
 /// How long a run's reservation counts. By then, the run has made most of its requests or was killed.

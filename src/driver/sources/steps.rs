@@ -15,7 +15,7 @@ use crate::membership::Target;
 
 /// How long after boot to wait for an IPv4 address, if only IPv6 is up. The wait is worthwhile because the running
 /// daemon never switches to the other family, and the address may be published in DNS.
-const IPV4_COMES_WITHIN: Duration = Duration::from_secs(60);
+const IPV4_COMES_WITHIN: Duration = Duration::from_mins(1);
 
 /// The result of a step of the start-up that needs the network.
 pub(super) enum Readiness<T> {

@@ -20,7 +20,7 @@ use crate::time::Instant;
 pub type DiskResult<'a> = Result<(&'a Exit, &'a [u8]), String>;
 
 /// How long a late state writer may continue. Killing it sooner would only start the same slow write again.
-pub const WRITER_MAX: Duration = Duration::from_secs(120);
+pub const WRITER_MAX: Duration = Duration::from_mins(2);
 
 impl DiskJob {
     /// How long the child may take before it is late.

@@ -18,7 +18,7 @@ use crate::time::Instant;
 
 /// The pause between two attempts starts here and doubles up to `RETRY_MAX`.
 pub(in crate::membership) const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(60);
+const RETRY_MAX: Duration = Duration::from_mins(1);
 /// By how much each pause varies at random, in either direction.
 const RETRY_JITTER_PERCENT: u32 = 20;
 

@@ -9,7 +9,7 @@ use crate::time::Instant;
 /// the nacks of the relays.
 const SILENT_INTERVALS: u32 = 3;
 /// How long after a break the suspicions that it has caused may still arrive.
-const AFTERMATH: Duration = Duration::from_secs(60);
+const AFTERMATH: Duration = Duration::from_mins(1);
 
 #[derive(Default)]
 pub(super) struct Contact {

@@ -15,7 +15,7 @@ use crate::wire::{Alive, Claim};
 use crate::{limits, wire};
 
 /// The pause before we ping a member again that has moved to another cluster.
-const FOREIGN_PING_PAUSE: Duration = Duration::from_secs(60);
+const FOREIGN_PING_PAUSE: Duration = Duration::from_mins(1);
 
 impl Membership {
     /// Validates an alive message and returns its address. Refuses malformed messages, addresses outside the setting

@@ -18,7 +18,7 @@ pub(super) use restore::RestoredFile;
 pub use saving::Saving;
 
 /// The resolution of the file's timestamp. The file is written at least this often.
-pub const STAMP: Duration = Duration::from_secs(3_600);
+pub const STAMP: Duration = Duration::from_hours(1);
 
 objects! {
     /// The saved state, as it is read.

@@ -12,7 +12,7 @@ use crate::membership::intent::Intent;
 use crate::time::Instant;
 
 /// How long an intent about an unknown member is kept (Serf: `RecentIntentTimeout`).
-const KEPT_FOR: Duration = Duration::from_secs(300);
+const KEPT_FOR: Duration = Duration::from_mins(5);
 
 /// An intent that came before its member.
 pub(in crate::membership) struct EarlyIntent {

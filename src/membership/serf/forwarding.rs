@@ -18,7 +18,7 @@ use crate::wire::packet::Builder;
 use crate::wire::serf::query::{Query, Relay, UserEvent};
 
 /// How long another application's message is remembered. No node gossips a message for longer.
-const FOREIGN_TIME: Duration = Duration::from_secs(60);
+const FOREIGN_TIME: Duration = Duration::from_mins(1);
 
 /// The events and queries that were seen, are being forwarded, or wait for an answer.
 #[derive(Debug, Default)]

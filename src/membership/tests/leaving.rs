@@ -114,7 +114,7 @@ fn a_newer_alive_message_cancels_a_leave_intent() {
 /// counts as leaving.
 #[test]
 fn an_intent_about_an_unknown_member_expires() {
-    const WEEKS: Duration = Duration::from_secs(30 * 24 * 3600);
+    const WEEKS: Duration = Duration::from_hours(30 * 24);
     let short = 10 * SECOND;
     let cases = [
         (short, short, State::Left),

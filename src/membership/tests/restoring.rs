@@ -4,7 +4,7 @@ use super::*;
 use crate::membership::Saving;
 use crate::time::Date;
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 const UNIX: u64 = 1_800_000_000;
 
 fn date(now: Instant, unix_secs: u64) -> Date {
@@ -433,7 +433,7 @@ fn ages_survive_a_reboot() {
     let mut net = with_c_failed();
     let saved = saved(&net, 0);
     // The monotonic clock restarts, so all saved times lie before the boot.
-    let (now, hours) = (Instant::BOOT + 5 * SECOND, Duration::from_secs(70 * 3_600));
+    let (now, hours) = (Instant::BOOT + 5 * SECOND, Duration::from_hours(70));
     let mut node = Membership::new(config("a", addr(1)), &meta("new"), Seed::from_u64(5_000), now);
     node.restore(now, date(now, UNIX + hours.as_secs()), saved);
     net.nodes[0] = node;

@@ -27,7 +27,7 @@ pub use version::{Content, Peer, Version, newest, release_of};
 /// this time is over.
 pub const LEARNING_TIME: Duration = Duration::from_secs(15);
 /// How long a copy may differ before it raises an alarm. The time starts again whenever a server has the turn.
-const DIFFERENCE_MAX: Duration = Duration::from_secs(15 * 60);
+const DIFFERENCE_MAX: Duration = Duration::from_mins(15);
 
 /// This server's copy of one app.
 #[derive(Default)]

@@ -25,7 +25,7 @@ const CONFIRMATION_AGE_MAX: Duration = Duration::from_secs(3);
 /// How long the rule still applies after the member has failed. When a machine shuts down, picored stops first, and the
 /// web server may go on answering for the 90 s that systemd gives it. The rule should still notice when those answers
 /// end.
-const AFTER_FAILURE: Duration = Duration::from_secs(120);
+const AFTER_FAILURE: Duration = Duration::from_mins(2);
 
 /// The rule, with the facts of one pass.
 pub struct Deadtime<'a> {

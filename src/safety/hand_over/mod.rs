@@ -68,7 +68,7 @@ pub struct Local {
 
 /// For how long after it has left DNS a standby may still get visitors. During that time it passes all their requests
 /// to the main server. Afterwards it passes only the writes on, and answers reads from its own data.
-pub const LAST_VISITORS: Duration = Duration::from_secs(24 * 3_600);
+pub const LAST_VISITORS: Duration = Duration::from_hours(24);
 
 /// Decides what the web server of `server` does with its visitors.
 ///

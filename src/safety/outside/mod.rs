@@ -36,7 +36,7 @@ pub struct Outside {
 
 impl Outside {
     /// The value `"auto"`, which `picored init` writes into a new configuration.
-    pub const AUTO: Self = Self { interval: Duration::from_secs(60), removes: true, is_auto: true };
+    pub const AUTO: Self = Self { interval: Duration::from_mins(1), removes: true, is_auto: true };
     /// The value `"warn"`: an unreachable server is reported, but stays in DNS.
     pub const WARN: Self = Self { removes: false, is_auto: false, ..Self::AUTO };
 

@@ -16,7 +16,7 @@ use crate::membership::{Knowledge, Member, State};
 use crate::safety::addresses::Address;
 
 /// How long a new configuration file may take to reach all servers.
-pub const ROLLOUT_TIME: Duration = Duration::from_secs(600);
+pub const ROLLOUT_TIME: Duration = Duration::from_mins(10);
 
 impl Ranking<'_> {
     /// The servers that announce the app, and those that have dropped it but stay for now.

@@ -15,7 +15,7 @@ use crate::time::Instant;
 
 /// How long a primary waits after a boot to learn whether its data is there. Then it goes on, because the inspection may be
 /// broken.
-const INSPECTION_MAX: Duration = Duration::from_secs(60);
+const INSPECTION_MAX: Duration = Duration::from_mins(1);
 
 impl Role {
     /// Updates the state of a primary, and returns its stage.

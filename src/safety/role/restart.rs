@@ -4,7 +4,7 @@
 use core::time::Duration;
 
 /// How long the command may take.
-pub const COMMAND_TIME_MAX: Duration = Duration::from_secs(120);
+pub const COMMAND_TIME_MAX: Duration = Duration::from_mins(2);
 
 pub struct Restart {
     /// Set if data may have arrived since the command last ran.

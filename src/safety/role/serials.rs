@@ -10,7 +10,7 @@ use crate::safety::ranking::backup::Copying;
 use crate::safety::ranking::position::{Position, Stage};
 
 /// How often a primary increments its serial, if picored does not make the copies.
-const TICK: Duration = Duration::from_secs(300);
+const TICK: Duration = Duration::from_mins(5);
 
 impl Role {
     /// Returns the serial for a new copy that `standby` is about to take. `position` says which data that standby has

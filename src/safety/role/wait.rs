@@ -17,7 +17,7 @@ const FIRST_TRIAL_AFTER: Duration = Duration::from_secs(100);
 /// The time between two trials. A promoted standby that has taken the name back pauses before it does so again
 /// (`WATCH_REST` in `delivery/job/dns_watch.rs`). This time is longer than that pause, so that the standby reacts to
 /// each trial.
-const TRIALS_APART: Duration = Duration::from_secs(15 * 60);
+const TRIALS_APART: Duration = Duration::from_mins(15);
 /// The wait ends once the name has not pointed to an unheard server for this long. A promoted standby notices within
 /// 30 s that it has lost the name, and its DNS provider may take another minute.
 const UNCONTESTED_FOR: Duration = Duration::from_secs(90);

@@ -383,13 +383,13 @@ fn a_half_acts_after_its_delay_if_a_witness_answers_and_no_missing_node_serves()
     let half = votes(1, &["b"]);
     let of = |now, witnesses, tried| check(&config(), &half, now, witnesses, tried);
     assert_eq!(of(15, 1, tried(false)), Ok(()));
-    assert!(matches!(of(14, 1, tried(false)), Err(Reason::Waiting { .. })));
-    assert!(matches!(of(900, 0, tried(false)), Err(Reason::WitnessSilent { answered: 0, needed: 1, .. })));
+    std::assert_matches!(of(14, 1, tried(false)), Err(Reason::Waiting { .. }));
+    std::assert_matches!(of(900, 0, tried(false)), Err(Reason::WitnessSilent { answered: 0, needed: 1, .. }));
     assert_eq!(of(900, 1, Probe::Pending), Err(Reason::MissingNotTried { node: "b".into() }));
     assert_eq!(of(900, 1, tried(true)), Err(Reason::MissingServes { node: "b".into() }));
     let alone = Config { witness: Vec::new(), ..config() };
     let silent = check(&alone, &half, 900, 0, tried(false));
-    assert!(matches!(silent, Err(Reason::NoWitness { alive: 1, voters: 2, .. })));
+    std::assert_matches!(silent, Err(Reason::NoWitness { alive: 1, voters: 2, .. }));
     let mut quorum = Quorum::default();
     let by_name = |node: &str| tried(node == "d");
     let (four, results) = (
@@ -415,8 +415,8 @@ fn witness_answers_from_before_the_loss_of_the_majority_do_not_count() {
             &ProbeResults { witnesses: &answered, untried: 0, tried: &nobody, partner: None },
         )
     };
-    assert!(matches!(check(10, 9), Err(Reason::Waiting { .. })));
-    assert!(matches!(check(25, 9), Err(Reason::WitnessSilent { answered: 0, .. })));
+    std::assert_matches!(check(10, 9), Err(Reason::Waiting { .. }));
+    std::assert_matches!(check(25, 9), Err(Reason::WitnessSilent { answered: 0, .. }));
     assert_eq!(check(25, 10), Ok(()));
 }
 
@@ -435,11 +435,11 @@ fn the_delay_of_a_half_restarts_after_a_majority_with_suspects() {
 fn a_minority_freezes_unless_minority_delay_is_set() {
     let few = votes(1, &["b", "c"]);
     let frozen = check(&config(), &few, 900_000, 1, Probe::Failed);
-    assert!(matches!(frozen, Err(Reason::Minority { alive: 1, voters: 3, .. })));
-    let last_resort = Config { minority_delay: Some(Duration::from_secs(60)), ..config() };
-    assert!(matches!(check(&last_resort, &few, 59, 1, Probe::Failed), Err(Reason::Waiting { .. })));
+    std::assert_matches!(frozen, Err(Reason::Minority { alive: 1, voters: 3, .. }));
+    let last_resort = Config { minority_delay: Some(Duration::from_mins(1)), ..config() };
+    std::assert_matches!(check(&last_resort, &few, 59, 1, Probe::Failed), Err(Reason::Waiting { .. }));
     assert_eq!(check(&last_resort, &few, 60, 1, Probe::Failed), Ok(()));
-    assert!(matches!(check(&last_resort, &few, 60, 0, Probe::Failed), Err(Reason::WitnessSilent { .. })));
+    std::assert_matches!(check(&last_resort, &few, 60, 0, Probe::Failed), Err(Reason::WitnessSilent { .. }));
 }
 
 #[test]

@@ -27,14 +27,14 @@ pub use view::{View, Voter};
 pub use votes::Votes;
 
 /// How long the same majority must be alive before it replaces the voters.
-pub const STABLE: Duration = Duration::from_secs(60);
+pub const STABLE: Duration = Duration::from_mins(1);
 /// The shorter wait when only new members are added. Without it, a rolling reboot makes the nodes' lists diverge until two
 /// healthy nodes each see only half of their voters.
 pub const STABLE_GROWING: Duration = Duration::from_secs(30);
 
 /// In a pool, the same majority may never last for [`STABLE`]. There a member also loses its vote once it has been failed for
 /// this long, if any majority has lasted as long. That is long enough for gossip to suspect the other side of a split.
-pub const POOL_RENEWAL: Duration = Duration::from_secs(300);
+pub const POOL_RENEWAL: Duration = Duration::from_mins(5);
 
 /// This node's list of voters, and what it needs to keep that list current.
 #[derive(Debug, Default)]

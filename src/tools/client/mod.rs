@@ -27,7 +27,7 @@ pub use reply::Reply;
 /// The default wait for a line. The daemon never blocks, so a longer silence means that it is stuck.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 /// The wait for a reply that comes only once a running handler has ended.
-pub const END_TIMEOUT: Duration = Duration::from_secs(3_600);
+pub const END_TIMEOUT: Duration = Duration::from_hours(1);
 /// The pause between two attempts to reach a daemon that is restarting.
 pub const RESTART_POLL: Duration = Duration::from_millis(50);
 /// How long to retry after the daemon closed the connection, in case it is restarting.

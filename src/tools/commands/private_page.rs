@@ -22,7 +22,7 @@ use crate::tools::roster;
 use crate::tools::workers::status_page::{assets, removed};
 
 /// An unchanged page is written again after this time, to show that it is current.
-const PAGE_AGE_MAX: Duration = Duration::from_secs(600);
+const PAGE_AGE_MAX: Duration = Duration::from_mins(10);
 
 /// The content of `status.json`.
 #[derive(Serialize)]

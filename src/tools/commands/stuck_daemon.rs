@@ -27,7 +27,7 @@ pub const PROMPT_MAX: Duration = Duration::from_secs(2);
 /// How long to wait for the exit after KILL.
 const KILL_MAX: Duration = Duration::from_secs(3);
 /// How long to wait for the exit after TERM. The daemon may be waiting for a handler.
-const END_MAX: Duration = Duration::from_secs(60);
+const END_MAX: Duration = Duration::from_mins(1);
 const END_POLL: Duration = Duration::from_millis(20);
 
 /// Stops the daemon with signals after `stop` got no reply. Returns the exit code.

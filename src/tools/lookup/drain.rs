@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::control::Why;
 
 /// How long a zone's secondary servers may take to get a change, unless the provider is known to be slower.
-const SPREAD_MAX: Duration = Duration::from_secs(600);
+const SPREAD_MAX: Duration = Duration::from_mins(10);
 /// The time after which [`Drain::still_answered`] leaves the remaining names to its next call.
 const CALL_TIME: Duration = Duration::from_secs(2);
 

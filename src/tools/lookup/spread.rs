@@ -16,7 +16,7 @@ const CONFIRMATIONS: u32 = 2;
 const DEAD_AFTER: Duration = Duration::from_secs(20);
 /// How long to wait for a name server that has answered before. It may only be restarting, and come back with the old
 /// records.
-const LOST_AFTER: Duration = Duration::from_secs(120);
+const LOST_AFTER: Duration = Duration::from_mins(2);
 
 /// How far a removal has spread among the name servers of one name.
 pub struct Spread {

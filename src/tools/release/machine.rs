@@ -213,16 +213,16 @@ impl Machine {
 }
 
 /// After this time, a command that still runs raises an alarm. It is not stopped, because it may be a long migration.
-pub const COMMAND_ALARM: Duration = Duration::from_secs(600);
+pub const COMMAND_ALARM: Duration = Duration::from_mins(10);
 /// How long the server may be needed before the turn is cancelled. It may be needed only because a peer is falsely
 /// suspected, and that peer refutes the suspicion within this time.
 const NEEDED_MAX: Duration = Duration::from_secs(3);
 /// The least time that the handlers get to remove the addresses, even if `--wait` is used up.
 const REMOVAL_MIN: Duration = Duration::from_secs(30);
 /// The least time that a standby's copy gets, even if `--wait` is shorter.
-const COPY_MIN: Duration = Duration::from_secs(600);
+const COPY_MIN: Duration = Duration::from_mins(10);
 /// The longest wait for being published again: the longest `hold_up` of a flapping app, and then a handler's run.
-const RETURN_MAX: Duration = Duration::from_secs(720);
+const RETURN_MAX: Duration = Duration::from_mins(12);
 
 #[cfg(test)]
 mod tests;

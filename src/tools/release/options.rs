@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 /// The default of `--wait`.
-pub const WAIT_DEFAULT: Duration = Duration::from_secs(3_600);
+pub const WAIT_DEFAULT: Duration = Duration::from_hours(1);
 /// How long `--quick` waits for the requests that are running, unless `--drain` gives another time.
 pub const QUICK_DRAIN: Duration = Duration::from_secs(5);
 

@@ -26,7 +26,7 @@ use crate::text::duration;
 use crate::tools::host::program;
 
 /// The age at which a copy that the operator makes with other tools counts as failing.
-const AGE_MAX: Duration = Duration::from_secs(15 * 60);
+const AGE_MAX: Duration = Duration::from_mins(15);
 /// The number of dumps with a serving standby's own writes at which its copies pause. An application that writes at each health
 /// check would fill the disk with them.
 const SERVICE_DUMPS_MAX: u32 = 20;

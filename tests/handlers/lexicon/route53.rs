@@ -215,7 +215,7 @@ fn the_example_works(moto: &Moto) {
     picored.args(["run", "-c"]).arg(file).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
     let _daemon = Server(picored.spawn().expect("picored starts"));
     let line = "www.example.com: added A 203.0.113.10; www.example.org: added A 203.0.113.10";
-    assert!(within(Duration::from_secs(60), || folder.read("log").contains(line)), "{}", folder.read("log"));
+    assert!(within(Duration::from_mins(1), || folder.read("log").contains(line)), "{}", folder.read("log"));
     assert!(!folder.read("log").contains("did you mean"), "{}", folder.read("log"));
     assert_eq!(moto.records(&zones[1]), ["www.example.org. A 60 203.0.113.10"]);
 }

@@ -102,7 +102,7 @@ fn a_terminated_run_reports_what_it_may_have_changed() {
             let mut handler = bind.handler(shell, set);
             let silence = behind_proxy(bind, handler.env("DNS_TIMEOUT", "120"), fault);
             let child = handler.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("starts");
-            silence.recv_timeout(std::time::Duration::from_secs(60)).expect("the handler sends its update");
+            silence.recv_timeout(std::time::Duration::from_mins(1)).expect("the handler sends its update");
 
             kill_process(Pid::from_child(&child), Signal::TERM).expect("our child");
             let output = child.wait_with_output().expect("it ends");

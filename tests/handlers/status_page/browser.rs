@@ -15,7 +15,7 @@ use crate::support::{Folder, wait_for};
 const START: &str = "exec chromium --headless --remote-debugging-pipe --disable-gpu --disable-quic --no-first-run \
     --disable-background-networking --disable-component-update --disable-sync --disable-dev-shm-usage \
     --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' \"$@\" about:blank 3<&0 4>&1 </dev/null >&2";
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 pub struct Browser {
     /// The URLs that the page has requested.

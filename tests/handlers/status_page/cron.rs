@@ -19,7 +19,7 @@ fn outages_are_drawn_as_bars_and_survive_a_restart() {
     cluster.wait_for_states("up|up|up", Cluster::write_status);
     assert_eq!(site.open(), "All is well");
     assert!(site.browser.text("#updated").ends_with("by fra1."));
-    assert!(matches!(site.bar(1).trim_start_matches('-'), "u" | "uu"));
+    std::assert_matches!(site.bar(1).trim_start_matches('-'), "u" | "uu");
 
     // The script does not run during this outage.
     cluster.fail_check(1, "");

@@ -194,7 +194,7 @@ fn a_remembered_chain_stops_passing_when_its_root_expires() {
     let Some(nginx) = Nginx::start("") else { return };
     let check = || nginx.check(json!({ "ca_file": nginx.folder.file("roots") }));
     // On a busy machine, a root may expire before its first check.
-    wait_for("a pass", Duration::from_secs(60), || {
+    wait_for("a pass", Duration::from_mins(1), || {
         nginx.make("roots", "root -1day 2seconds");
         check().starts_with(PASS)
     });

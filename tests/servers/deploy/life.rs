@@ -159,5 +159,5 @@ fn status(server: &Machine) -> Value {
 }
 
 fn dns_becomes(desk: &Machine, addresses: &[&str]) {
-    wait_up_to(Duration::from_secs(120), "DNS to follow", || (dns(desk) == addresses).then_some(()));
+    wait_up_to(Duration::from_mins(2), "DNS to follow", || (dns(desk) == addresses).then_some(()));
 }

@@ -87,7 +87,7 @@ fn each_question_is_asked_once_and_a_dry_run_does_not_disturb_a_deploy() {
     assert!(code == 1 && said.contains("another deploy is running"), "{said}");
 
     desk.run("echo y >~/typed");
-    let end = wait_up_to(Duration::from_secs(300), "the end", || {
+    let end = wait_up_to(Duration::from_mins(5), "the end", || {
         Some(desk.run("cat ~/said")).filter(|said| said.contains("\nexit "))
     });
     assert!(end.contains("\nexit 0") && dns(desk) == ADDRESSES, "{end}");

@@ -226,7 +226,7 @@ impl Stage {
     }
 
     pub fn wait_for_dns(&self, addresses: &[&str]) {
-        wait_up_to(Duration::from_secs(180), &format!("DNS to have {addresses:?}"), || {
+        wait_up_to(Duration::from_mins(3), &format!("DNS to have {addresses:?}"), || {
             (site::dns(self.at("desk")) == addresses).then_some(())
         });
     }
@@ -234,7 +234,7 @@ impl Stage {
     pub fn wait_for_hand_over(&self, expected: &str) {
         for name in self.names() {
             wait_up_to(
-                Duration::from_secs(180),
+                Duration::from_mins(3),
                 &format!("{name} to be well, with the hand-over {expected}"),
                 || {
                     let status: Value =

@@ -61,5 +61,5 @@ fn fail_over(net: &Net, alerts: usize) {
 
 fn wait_for_alerts(net: &Net, words: &str, count: usize) {
     let has_come = || net.at("dns").run("cat /srv/chat").matches(words).count() >= count;
-    wait_up_to(Duration::from_secs(120), words, || has_come().then_some(()));
+    wait_up_to(Duration::from_mins(2), words, || has_come().then_some(()));
 }

@@ -155,7 +155,7 @@ fn fail_over(net: &Net, machines: &[&str], mailbox: &str) {
 
     let has_alert =
         |name: &&str| net.at(name).try_run(&format!("grep 'par1 is down .* was removed' {mailbox}"));
-    wait_up_to(Duration::from_secs(120), "an alert", || machines.iter().any(has_alert).then_some(()));
+    wait_up_to(Duration::from_mins(2), "an alert", || machines.iter().any(has_alert).then_some(()));
     let status = code_blocks(README).next().expect("the failover on the first screen");
     wait_for("the README's status", || {
         net.at("fra1").code("picored status").1.starts_with(status).then_some(())
@@ -209,7 +209,7 @@ fn lose_the_relay(net: &Net) {
 
     let fault = "fail to renew on fra1.* par1 does not relay";
     wait_for("a warning", || par1.try_run(&format!("picored status | grep '{fault}'")).then_some(()));
-    wait_up_to(Duration::from_secs(240), "an alert", || {
+    wait_up_to(Duration::from_mins(4), "an alert", || {
         fra1.try_run(&format!("grep '{fault}' /var/mail/root")).then_some(())
     });
 }

@@ -100,7 +100,7 @@ fn the_only_working_server_does_not_leave_and_the_site_is_not_called_down() {
 
     let said = fra1.run("picored uninstall --leave && test ! -e /usr/local/bin/picored");
     assert!(said.contains("fra1 is the only working server of web, so it stays in DNS"), "{said}");
-    wait_up_to(Duration::from_secs(180), "an alert about the stopped picored", || {
+    wait_up_to(Duration::from_mins(3), "an alert about the stopped picored", || {
         par1.try_run("grep 'unable to make changes' /var/mail/root").then_some(())
     });
 

@@ -22,7 +22,7 @@ pub fn converse(machine: &Machine, command: &str, dialogue: &[(&str, &str)]) -> 
 
 fn wait_for_text(machine: &Machine, start: usize, text: &str) -> String {
     let mut shown = start;
-    wait_up_to(Duration::from_secs(240), text, || {
+    wait_up_to(Duration::from_mins(4), text, || {
         let screen = machine.run("cat /tmp/screen").replace('\r', "");
         print!("{}", &screen[shown..]);
         shown = screen.len();

@@ -70,7 +70,7 @@ impl Journey<'_> {
         for name in ["fra1", "par1"] {
             assert_eq!(&entries - &(self.stored)(name), Entries::new(), "on {name}");
         }
-        wait_up_to(Duration::from_secs(120), "PICORED OK", || par1.try_run("picored status").then_some(()));
+        wait_up_to(Duration::from_mins(2), "PICORED OK", || par1.try_run("picored status").then_some(()));
     }
 }
 
@@ -255,5 +255,5 @@ fn sql(server: &Machine, statement: &str) -> String {
 
 fn wait_for_page(server: &Machine) {
     let curl = "curl -skf -A picored --connect-to ::127.0.0.1: https://www.example.com/ | grep -q wp-content";
-    wait_up_to(Duration::from_secs(180), "WordPress's home page", || server.try_run(curl).then_some(()));
+    wait_up_to(Duration::from_mins(3), "WordPress's home page", || server.try_run(curl).then_some(()));
 }

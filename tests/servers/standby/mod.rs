@@ -67,5 +67,5 @@ fn from_manual(part: &str) -> &'static str {
 }
 
 fn wait_for_dns(desk: &Machine, address: &str) {
-    wait_up_to(Duration::from_secs(120), address, || (dns(desk) == [address]).then_some(()));
+    wait_up_to(Duration::from_mins(2), address, || (dns(desk) == [address]).then_some(()));
 }

@@ -32,7 +32,7 @@ fn the_current_primary_migrates_first_and_its_standby_copies_that_only_in_its_ow
     let (was_copied_early, (code, said)) = thread::scope(|scope| {
         let release = scope.spawn(|| migrate(&stage, "author", ""));
         let has_begun = || stage.at("par1").try_run("[ -e /run/author ]") || release.is_finished();
-        wait_up_to(Duration::from_secs(120), "the migration", || has_begun().then_some(()));
+        wait_up_to(Duration::from_mins(2), "the migration", || has_begun().then_some(()));
 
         routine_copy(&stage, "fra1");
         let was_copied_early = has_column(&stage, "fra1", "author");
@@ -81,7 +81,7 @@ fn a_standby_keeps_its_schema_while_the_primary_has_failed_a_release_or_missed_o
 
     stage.boot("fra1");
     let is_kept_out = || stage.at("par1").run("picored members --json").contains(r#""w.d.web":"out""#);
-    wait_up_to(Duration::from_secs(120), "fra1 to return with an old copy", || is_kept_out().then_some(()));
+    wait_up_to(Duration::from_mins(2), "fra1 to return with an old copy", || is_kept_out().then_some(()));
     routine_copy(&stage, "par1");
     assert!(has_column(&stage, "par1", "title"));
 
@@ -101,7 +101,7 @@ fn pair() -> Option<Stage> {
 
 fn wait_until_relieved(stage: &Stage, primary: &str) {
     let is_relieved = || stage.at(primary).code("picored status --json").1.contains(r#""takes_over":true"#);
-    wait_up_to(Duration::from_secs(120), "a standby", || is_relieved().then_some(()));
+    wait_up_to(Duration::from_mins(2), "a standby", || is_relieved().then_some(()));
 }
 
 fn migrate(stage: &Stage, column: &str, options: &str) -> (i32, String) {

@@ -367,7 +367,7 @@ impl Stage {
     pub fn wait_until_well(&self, name: &str) {
         let mut status = String::new();
         let is_well = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            wait_up_to(Duration::from_secs(120), "PICORED OK", || {
+            wait_up_to(Duration::from_mins(2), "PICORED OK", || {
                 status = self.at(name).code("picored status").1;
                 status.starts_with("PICORED OK").then_some(())
             })

@@ -291,7 +291,7 @@ mod tests {
         let mut net = Net::new(1);
         net.cut_one_way(0, 1);
         for _ in 0..100 {
-            assert!(matches!(net.datagram(Instant::ZERO, 1, 0, 100), [Some(_), None]));
+            std::assert_matches!(net.datagram(Instant::ZERO, 1, 0, 100), [Some(_), None]);
             assert_eq!(net.datagram(Instant::ZERO, 0, 1, 100), [None; 2]);
         }
         assert_eq!(net.datagram(Instant::ZERO, 1, 0, DATAGRAM_MAX + 1), [None; 2]);

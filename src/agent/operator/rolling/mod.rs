@@ -27,7 +27,7 @@ pub(super) use capacity::may_relieve;
 /// How long a claim lasts unless the command line repeats its request, so that it ends soon after Control-C.
 const CLAIM_TIME: Duration = Duration::from_secs(5);
 /// The longest time for which a server that is failed, down or in maintenance keeps the others from their turns.
-const OUT_MAX: Duration = Duration::from_secs(24 * 3_600);
+const OUT_MAX: Duration = Duration::from_hours(24);
 /// What the operator is told while the claim is passed to the other servers.
 const ASKING: &str = "asking the other servers";
 

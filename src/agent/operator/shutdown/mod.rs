@@ -25,7 +25,7 @@ const WITHDRAW_TIME: Duration = Duration::from_secs(2);
 /// result and fetch the record. Otherwise they would wait until the handler's timeout has passed.
 const ANNOUNCE_TIME: Duration = Duration::from_millis(1_500);
 /// The longest time that leaving is delayed for handler runs.
-const RUN_TIME_MAX: Duration = Duration::from_secs(60);
+const RUN_TIME_MAX: Duration = Duration::from_mins(1);
 /// The longest wait for the leave message to spread.
 const LEAVE_TIME_MAX: Duration = Duration::from_secs(15);
 

@@ -8,7 +8,7 @@ use crate::time::{Instant, earliest};
 /// The first pause while something is wrong.
 const PAUSE_MIN: Duration = Duration::from_secs(15);
 /// The pause while all is well, and the limit of the doubling.
-pub(super) const PAUSE_MAX: Duration = Duration::from_secs(600);
+pub(super) const PAUSE_MAX: Duration = Duration::from_mins(10);
 
 pub(super) struct TestSchedule {
     /// The time of the next test, if one is planned.

@@ -18,22 +18,22 @@ use crate::tags::Name;
 use crate::time::Instant;
 
 /// With `group`, a maintenance is reported in one message when it ends, unless it lasts longer than this.
-const MAINT_REPORTED_AFTER: Duration = Duration::from_secs(900);
+const MAINT_REPORTED_AFTER: Duration = Duration::from_mins(15);
 
 /// With `group`, the alarm `no-quorum` waits this long if some voter has never been seen. The cluster is then probably
 /// still being set up.
-const FIRST_QUORUM_WITHIN: Duration = Duration::from_secs(600);
+const FIRST_QUORUM_WITHIN: Duration = Duration::from_mins(10);
 
 /// If a whole site is overloaded, or its pages lack the text that the check expects, the site's alarm says enough. With
 /// `group`, a server of that site only gets its own alarm once it has been down for this long.
-const INHIBITED_FOR: Duration = Duration::from_secs(120);
+const INHIBITED_FOR: Duration = Duration::from_mins(2);
 
 /// How long a site must be low on spares to get an alarm. Servers that reboot together are back by then.
-const SPARES_LOW_FOR: Duration = Duration::from_secs(300);
+const SPARES_LOW_FOR: Duration = Duration::from_mins(5);
 
 /// With `group`, an alarm that a change of address may have caused waits this long. By then the line is back, and dynamic
 /// DNS has followed.
-const MOVE_TIME: Duration = Duration::from_secs(180);
+const MOVE_TIME: Duration = Duration::from_mins(3);
 /// How long a server takes to notice that its own line is down, and that it has no quorum.
 const OWN_LINE_TIME: Duration = Duration::from_secs(30);
 

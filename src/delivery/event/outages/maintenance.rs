@@ -17,7 +17,7 @@ use crate::tags::{Name, to_text};
 use crate::view;
 
 /// How long a failed member's maintenance counts if its tags do not say when it ends.
-pub const MAINT_ASSUMED: Duration = Duration::from_secs(24 * 3_600);
+pub const MAINT_ASSUMED: Duration = Duration::from_hours(24);
 
 /// Looks up maintenances during one pass.
 pub(super) struct Maintenance<'a> {

@@ -12,7 +12,7 @@ use crate::membership::{Member, State};
 use crate::time::Instant;
 
 /// How long a server may take to reboot and to pass its checks.
-const RETURN_MAX: Duration = Duration::from_secs(600);
+const RETURN_MAX: Duration = Duration::from_mins(10);
 
 /// The servers that have a turn. There is usually at most one.
 #[derive(Clone, Default)]

@@ -18,7 +18,7 @@ use crate::time::Instant;
 pub use messages::{AuditFinding, Question};
 
 /// How long the name servers may differ from the published set before that is a fault.
-const LAG_MAX: Duration = Duration::from_secs(300);
+const LAG_MAX: Duration = Duration::from_mins(5);
 /// After how many runs in a row a difference is a fault. If the handler runs often, because its setting `resync` is
 /// short, this limit is reached before [`LAG_MAX`].
 const RUNS_MAX: u32 = 8;

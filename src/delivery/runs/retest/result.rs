@@ -19,17 +19,17 @@ use crate::encoding::hash::gist;
 use crate::time::Instant;
 
 /// The pauses before a failure counts, if the provider may just have a temporary problem.
-const PAUSES_TEMPORARY: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(300)];
+const PAUSES_TEMPORARY: [Duration; 2] = [Duration::from_mins(1), Duration::from_mins(5)];
 
 /// The pauses before a failure counts, if the handler has reported a permanent error.
 const PAUSES_REFUSED: [Duration; 1] = [Duration::from_secs(10)];
 
 /// How often a handler is tested while it fails.
-const WHILE_FAILING: Duration = Duration::from_secs(600);
+const WHILE_FAILING: Duration = Duration::from_mins(10);
 
 /// A dry run that has been postponed for this long counts as failed. The time is long because the provider deSEC allows
 /// so few requests that testing many sites takes days.
-const POSTPONED_MAX: Duration = Duration::from_secs(7 * 86_400);
+const POSTPONED_MAX: Duration = Duration::from_hours(7 * 24);
 
 impl Retest {
     /// Takes the result of a child. Does nothing unless `id` is this handler's dry run.

@@ -189,9 +189,9 @@ mod tests {
         let state = folder.join("x".repeat(252));
         let lock = locked(&state);
         assert!(lock.warning.as_ref().is_some_and(|text| text.contains("cannot be made")), "{lock:?}");
-        assert!(matches!(lock_state(&state), Ok(Lock::Held { pid: None })));
+        std::assert_matches!(lock_state(&state), Ok(Lock::Held { pid: None }));
         // A daemon that can create its lock file is refused too, because it may use the same state.
-        assert!(matches!(lock_state(&folder.join("state.json")), Ok(Lock::Held { pid: None })));
+        std::assert_matches!(lock_state(&folder.join("state.json")), Ok(Lock::Held { pid: None }));
         drop(lock);
         drop(locked(&state));
         fs::remove_dir_all(&folder).unwrap();

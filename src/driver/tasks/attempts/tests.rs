@@ -111,7 +111,7 @@ fn a_local_error_is_not_blamed_on_the_target() {
     for own in [Errno::HOSTUNREACH, Errno::NETUNREACH, Errno::AFNOSUPPORT] {
         assert!(matches!(connect_failure(own), Outcome::NotTried(_)), "{own}");
     }
-    assert!(matches!(connect_failure(Errno::CONNREFUSED), Outcome::Closed(_)));
+    std::assert_matches!(connect_failure(Errno::CONNREFUSED), Outcome::Closed(_));
     assert_eq!(failure(&io::Error::other("too many")), Outcome::NoResources("too many".into()));
     assert_eq!(of(Errno::MFILE).text(), "too many open files");
 }

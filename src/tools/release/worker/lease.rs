@@ -19,7 +19,7 @@ use crate::tools::release::turn::{Lease, TurnState};
 
 /// How long a reboot may take to begin. It covers the minute that `shutdown -r` waits, or the 90 s that systemd gives
 /// a service to stop.
-const REBOOT_WAIT: Duration = Duration::from_secs(120);
+const REBOOT_WAIT: Duration = Duration::from_mins(2);
 
 impl Worker<'_> {
     /// Asks the daemon for the turn, and says why it is not granted yet.

@@ -14,7 +14,7 @@ use crate::driver::os::exit;
 use crate::limits::PING_TIME_MAX;
 
 /// `doctor --listen` ends by itself after this long, in case the program that started it was killed.
-const LISTEN_MAX: Duration = Duration::from_secs(900);
+const LISTEN_MAX: Duration = Duration::from_mins(15);
 
 /// Listens until it is killed, or for [`LISTEN_MAX`]. Returns the exit code.
 pub fn run(path: &Path, is_staged: bool) -> u8 {

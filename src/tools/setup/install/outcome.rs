@@ -21,7 +21,7 @@ use crate::tools::setup::verify::{self, Expected};
 
 /// How long to wait for all that must happen before this server is published: the new daemon's `settle` time, in which
 /// it makes no changes, the first checks, the hold of a server that has just come up, and a handler's run.
-const PATIENCE: Duration = Duration::from_secs(120);
+const PATIENCE: Duration = Duration::from_mins(2);
 /// How long to wait for a daemon or a name server that works normally.
 const SHORT_PATIENCE: Duration = Duration::from_secs(20);
 /// How long to wait for a new server's admission, which takes a quorum, the first checks and two probes.

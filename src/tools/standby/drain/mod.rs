@@ -33,7 +33,7 @@ const REFUSAL_MAX: Duration = Duration::from_secs(20);
 /// The longest search for the web server, which may be restarting.
 const SEARCH_MAX: Duration = Duration::from_secs(3);
 /// The longest wait for the requests under way. Nobody can write meanwhile.
-const REQUESTS_MAX: Duration = Duration::from_secs(120);
+const REQUESTS_MAX: Duration = Duration::from_mins(2);
 /// The time for an application that writes after its answer, or after its connection was closed.
 const LAST_PAUSE: Duration = Duration::from_secs(2);
 const LACKS_LINE: &str = "its web server does not refuse writes; add picored's line there";

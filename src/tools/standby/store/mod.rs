@@ -179,7 +179,7 @@ mod tests {
     use super::*;
     use disk::Scratch;
 
-    const DAY: Duration = Duration::from_secs(86_400);
+    const DAY: Duration = Duration::from_hours(24);
     /// 2027-01-11 at midnight.
     const NOW: Duration = Duration::from_secs(1_799_625_600);
 

@@ -24,7 +24,7 @@ use crate::tools::web::servers::WebServers;
 /// The time limit for one request. It is long because each dead server delays the relay by 2 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for the whole test, in which the delays of many names add up.
-const TEST_TIME_MAX: Duration = Duration::from_secs(60);
+const TEST_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// A reason why this server's certificates might not renew.
 #[derive(Serialize)]

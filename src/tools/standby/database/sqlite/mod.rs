@@ -36,7 +36,7 @@ const MAGIC: &[u8] = b"SQLite format 3\0";
 /// The size of a database is a multiple of this.
 const PAGE_BYTES_MIN: u64 = 512;
 /// For how long after a write a database with an unusual name counts as being in use.
-const IN_USE_FOR: Duration = Duration::from_secs(3_600);
+const IN_USE_FOR: Duration = Duration::from_hours(1);
 
 /// Whether a file is a database that a program may write to, so that rsync could copy it in the middle of a write. Others, such
 /// as an uploaded map or a damaged database, are ordinary files.

@@ -8,7 +8,7 @@ use super::values::{in_effect, is_on, time};
 use crate::tools::web::servers::directives::Directive;
 
 /// nginx's default for `open_file_cache_valid`.
-const FILE_CACHE_DEFAULT: Duration = Duration::from_secs(60);
+const FILE_CACHE_DEFAULT: Duration = Duration::from_mins(1);
 /// The directives that cache an application's pages.
 const PAGE_CACHES: [&str; 3] = ["fastcgi_cache", "proxy_cache", "uwsgi_cache"];
 
