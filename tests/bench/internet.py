@@ -6,7 +6,6 @@ Everything here needs the namespaces of `wire.alone`, which have no route out.
 import contextlib
 import os
 import pathlib
-import shutil
 import subprocess
 import time
 

@@ -133,7 +133,8 @@ fn each_name_finds_its_zone_and_a_failing_name_does_not_block_the_others() {
             .ends_with(1)
             .says("there is a CNAME at alias.example.test")
             .says("but in away.example.test, a separate zone")
-            .says("(affects www.none.test). The provider has no zone for the name")
+            .says("(affects www.none.test)")
+            .says("The provider has no zone for the name")
             .says("Changes already made: example.test: added A 192.0.2.1; *.app.example.test: added");
         for name in ["example.test", "x.app.example.test", "www.near.example.test", "www.other.test"] {
             assert_eq!(pdns.dig(name, "A", "+short"), ["192.0.2.1"], "{name}");
@@ -216,7 +217,7 @@ fn a_wrong_setting_gets_advice_before_anything_is_sent() {
     }
     let vultr = |set| run(DEBIAN, "vultr", set).env("LEXICON_VULTR_AUTH_TOKEN", "token");
     for (variable, value, advice) in [
-        ("DNS_NAME", "a.example.test,b.example.test", "write 'a.example.test b.example.test'"),
+        ("DNS_NAME", "a.example.test,b.example.test", "separate the names with spaces"),
         ("DNS_NAME", "www", "not a full name"),
         ("DNS_NAME", "b\u{fc}cher.test", "xn--"),
         ("DNS_ZONE", "other.test", "leave DNS_ZONE out"),

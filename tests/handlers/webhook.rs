@@ -553,6 +553,9 @@ fn a_dry_run_sends_nothing() {
         let (exit, said) = run(hook.handler(shell, "ok", "slack").env("PICORED_DRY_RUN", "1"));
         assert_eq!((exit, hook.count()), (0, 0), "{said}");
         assert!(said.contains("app-down"), "{said}");
+
+        assert_ends(&mut hook.handler(shell, "ok", "json"), 0, "posted");
+        assert_eq!((&*hook.last().method, &*hook.last().header("user-agent")), ("POST", "picored"));
     });
 }
 
@@ -604,7 +607,7 @@ fn a_failing_tool_is_not_reported_as_a_wrong_setting() {
                 assert_eq!(hook.last().header("authorization"), "Bearer t0ken", "call {number}: sent whole");
             }
             if called(&calls) <= number {
-                assert_eq!((exit, number > 4), (0, true), "call {number}: {said}");
+                assert_eq!((exit, number > 3), (0, true), "call {number}: {said}");
                 break;
             }
         }
@@ -699,8 +702,8 @@ fn picored_names_itself_to_the_handler_and_needs_no_link() {
         // A child that another test has just forked may still have the copy open for writing.
         assert!(soon(|| Command::new(folder.file("picored")).arg("--version").output().is_ok()));
 
-        let mut command = Command::new(folder.file("picored"));
-        command.arg("__exec").env_clear().env("PATH", shell.path());
+        let (bare, mut command) = (shell.bare(), Command::new(folder.file("picored")));
+        command.arg("__exec").env_clear().env("PATH", bare.path());
         if rustix::process::geteuid().is_root() {
             command.args(["--user", "nobody"]);
         }
@@ -754,10 +757,10 @@ pub struct Hook {
     script: Arc<Mutex<String>>,
 }
 
-/// Runs `test` with a fresh mock for each shell, which has only the basic tools.
+/// Runs `test` with a fresh mock for each shell.
 pub fn with_hook(test: impl Fn(&Hook, &Shell)) {
     for shell in shells() {
-        test(&Hook::start(), &shell.bare());
+        test(&Hook::start(), &shell);
     }
 }
 

@@ -50,7 +50,7 @@ fn a_site_that_is_down_waits_neither_for_the_group_nor_for_dns() {
         assert_eq!(subjects(&world), [headline]);
         let told = &world.outside.mails[0].told;
         assert_eq!(told.text.lines().next(), Some(headline));
-        assert_eq!(told.event, "app-down", "the webhook of version 0.4 raises the priority for this event");
+        assert_eq!(told.event, "app-down", "an operator's handler may raise the priority for this event");
     });
 }
 

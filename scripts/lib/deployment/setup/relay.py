@@ -13,8 +13,6 @@ from textwrap import indent
 from typing import Any
 
 from .. import Failure, Options, confirm, say, unique, wait_for_none
-from ..package import Package
-from ..program import Program
 from ..ssh.cluster import Cluster, at_once
 from ..ssh.server import Server
 from ..wanted import CONFIG, Files

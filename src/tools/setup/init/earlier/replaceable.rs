@@ -15,6 +15,11 @@ use crate::tools::setup::advice::PROPOSED_PUBLISH_MAX;
 use crate::tools::setup::init::families;
 use crate::tools::setup::init::nodes::Node;
 
+/// The only comment that the last release has worded differently.
+const RELEASED_COMMENT: &str = "If /etc/picored/handlers is missing: to install the shipped handlers and checks, run \
+    scripts/install-handlers from picored's sources as root (after `cargo install --git`, they are below \
+    ~/.cargo/git/checkouts).";
+
 /// Removes from `old` what `--nodes` or `--join` may replace. If a server stays but would lose an address or its login,
 /// that setting is kept, so that the loss is reported.
 pub fn drop_servers(old: &mut Value, new: &Value) {
@@ -61,11 +66,7 @@ pub fn drop_derived(old: &mut Value) {
         remove_if_equal(old, &format!("/handlers/{handler}/env"), "DNS_TYPES", &types);
     }
 
-    // The advice in this comment depends on the version.
-    if old["// handlers"].as_str().is_some_and(|text| text.starts_with("If /etc/picored/handlers is missing"))
-    {
-        remove(old, "", "// handlers");
-    }
+    remove_if_equal(old, "", "// handlers", &RELEASED_COMMENT.into());
 
     // `//witness` is the setting as a comment, in the file that init prints for editing.
     let list = |entries: String| json::read(&format!("[{entries}]")).unwrap_or_default();
