@@ -199,7 +199,7 @@ impl Database for Sqlite {
     }
 
     fn rescue_commands(&self, file: &str) -> String {
-        format!("zcat {file} >/root/{RESCUE}.db\nsqlite3 /root/{RESCUE}.db\n")
+        format!("zcat {file} >~/{RESCUE}.db\nsqlite3 ~/{RESCUE}.db\n")
     }
 
     fn fingerprints(&self) -> Result<Fingerprints, String> {
