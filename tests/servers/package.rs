@@ -155,7 +155,7 @@ fn assert_licences(text: &str) {
         .take_while(|line| !line.is_empty())
         .filter_map(|line| Some(line.split_once(" = ")?.0));
     let section = |name| text.split("\n===== ").find(|section| section.starts_with(&format!("{name} ")));
-    for name in direct.chain(["polyval", "Rust standard library", "musl"]) {
+    for name in direct.filter(|name| *name != "domain").chain(["polyval", "Rust standard library", "musl"]) {
         assert!(section(name).is_some_and(|text| text.contains("Permission is hereby granted")), "{name}");
     }
     assert!(section("mio").is_some_and(|text| text.contains("Carl Lerche")), "each crate has its own notice");
@@ -167,6 +167,8 @@ fn assert_licences(text: &str) {
         ("rustls-webpki", "Permission to use, copy, modify"),
         ("untrusted", "Permission to use, copy, modify"),
         ("subtle", "Redistribution and use"),
+        ("domain", "Redistribution and use"),
+        ("foldhash", "Permission is granted to anyone"),
     ] {
         assert!(section(name).is_some_and(|text| text.contains(words)), "{name}: {words}");
     }
