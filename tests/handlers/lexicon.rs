@@ -262,6 +262,18 @@ fn a_missing_module_is_named_with_the_way_to_install_it() {
 }
 
 #[test]
+fn a_library_that_freezes_or_dies_ends_the_run_in_time() {
+    for (signal, secs, why) in
+        [(19, "2", "no answer within DNS_TIMEOUT (2 s)"), (9, "60", "Python has ended")]
+    {
+        let folder = Folder::public();
+        folder.write("lexicon.py", &format!("import os\nos.kill(os.getpid(), {signal})\n"));
+        let run = run(DEBIAN, "vultr", "192.0.2.1").env("PYTHONPATH", folder.path.to_str().expect("UTF-8"));
+        run.env("DNS_TIMEOUT", secs).ends_with(75).says(why);
+    }
+}
+
+#[test]
 fn a_server_that_is_gone_exits_with_75() {
     if !is_installed() {
         return;

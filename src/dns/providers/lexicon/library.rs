@@ -1,12 +1,11 @@
 //! Calls the process of `etc/handlers/lexicon` that has loaded the Python library. It is this one's child, at the other
-//! end of the socket that is standard input.
+//! end of the socket that is standard input. The argument after `lexicon` is its process ID.
 //!
 //! Each call is a line of JSON, `[ID, METHOD, ARGUMENTS]`, and names a method of that script's class `Library`. Each answer is
 //! a line `[ID, {"Ok": RESULT}]` or `[ID, {"Err": [EXIT_CODE, MESSAGE]}]`. Calls for different zones overlap.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
-use std::net::Shutdown;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -14,7 +13,7 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use rustix::process::{WaitOptions, wait};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -28,6 +27,7 @@ type OpenCalls = Mutex<Option<BTreeMap<u32, Sender<Answer>>>>;
 
 pub struct Library<'a> {
     context: Context<'a>,
+    child: Pid,
     socket: Mutex<UnixStream>,
     next_id: AtomicU32,
     open_calls: Arc<OpenCalls>,
@@ -37,11 +37,14 @@ impl<'a> Library<'a> {
     pub fn connect(context: Context<'a>) -> io::Result<Self> {
         let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
         socket.peer_addr()?;
+        let child =
+            std::env::args().nth(2).and_then(|id| Pid::from_raw(id.parse::<u32>().ok()?.try_into().ok()?));
+        let child = child.ok_or(io::ErrorKind::InvalidInput)?;
 
         let open_calls = Arc::new(Mutex::new(Some(BTreeMap::new())));
         let (answers, shared) = (socket.try_clone()?, open_calls.clone());
         thread::Builder::new().spawn(move || pass_answers_on(answers, &shared))?;
-        Ok(Self { context, socket: Mutex::new(socket), next_id: AtomicU32::new(0), open_calls })
+        Ok(Self { context, child, socket: Mutex::new(socket), next_id: AtomicU32::new(0), open_calls })
     }
 
     /// The library has no timeouts, so a call that is not answered by the run's deadline is left behind.
@@ -72,10 +75,10 @@ impl<'a> Library<'a> {
 }
 
 impl Drop for Library<'_> {
-    /// The library's process ends with its input.
+    /// The library may hang, so its process is killed.
     fn drop(&mut self) {
-        let _ = lock(&self.socket).shutdown(Shutdown::Both);
-        let _ = wait(WaitOptions::empty());
+        let _ = kill_process(self.child, Signal::KILL);
+        let _ = waitpid(Some(self.child), WaitOptions::empty());
     }
 }
 
