@@ -61,6 +61,8 @@ struct Reply {
     signature: tsig::Verdict,
 }
 
+/// The name, class, TTL and data.
+type UpdateRecord = (Name<Vec<u8>>, Class, u32, UnknownRecordData<Vec<u8>>);
 type Builder = QuestionBuilder<TreeCompressor<Vec<u8>>>;
 
 impl NameServer {
@@ -264,7 +266,7 @@ fn answer_in(reply: &Message<[u8]>, name: &str) -> Option<Answer> {
 
 impl Instruction<'_> {
     /// The record that stands for this line (RFC 2136, 2.4 and 2.5).
-    fn record(self) -> Result<(Name<Vec<u8>>, Class, u32, UnknownRecordData<Vec<u8>>)> {
+    fn record(self) -> Result<UpdateRecord> {
         let with_data = |address| match address {
             IpAddr::V4(v4) => (rtype(Family::A), v4.octets().to_vec()),
             IpAddr::V6(v6) => (rtype(Family::Aaaa), v6.octets().to_vec()),

@@ -49,7 +49,7 @@ impl PoolMember {
 
     /// The configuration `text` with this server's name and addresses.
     pub fn add_to(&self, text: &str) -> String {
-        let text = with_member(without_bom(&text), "publish", &json::text(&self.publish));
+        let text = with_member(without_bom(text), "publish", &json::text(&self.publish));
         with_member(&text, "node", &json::text(&self.name))
     }
 
