@@ -41,6 +41,10 @@ impl<'a> Certificate<'a> {
         self.issuer == self.subject
     }
 
+    pub fn common_name(&self) -> Option<&'a [u8]> {
+        attribute_value(self.subject, NAME_PARTS[0])
+    }
+
     /// The issuer's name, for use in a message.
     pub fn issuer_name(&self) -> String {
         let name = NAME_PARTS.into_iter().find_map(|id| attribute_value(self.issuer, id));

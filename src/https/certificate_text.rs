@@ -15,7 +15,7 @@ const NAME_MAX: usize = 50;
 
 /// Checks that the certificate is valid at the Unix time `now`. The error is a sentence without its subject, such as
 /// `expired on …; renew it`.
-pub(super) fn check_dates(certificate: &Certificate<'_>, now: u64) -> Result<(), String> {
+pub fn check_dates(certificate: &Certificate<'_>, now: u64) -> Result<(), String> {
     let &Certificate { not_before, not_after, .. } = certificate;
     if now > not_after {
         return Err(format!("expired on {}; renew it", date(not_after)));
@@ -81,7 +81,7 @@ pub(super) fn flaw(error: &Error) -> String {
 }
 
 /// Says for which names the certificate is, when it is not for `name`.
-pub(super) fn wrong_name(error: &Error, name: &ServerName<'_>) -> String {
+pub fn wrong_name(error: &Error, name: &ServerName<'_>) -> String {
     let name = name.to_str();
     let Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. }) = error else {
         return format!("it is not for {name}");

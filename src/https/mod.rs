@@ -6,13 +6,13 @@
 //! `advice.rs` adds to the outcome what the operator should know.
 
 mod advice;
-mod certificate;
-mod certificate_text;
+pub(crate) mod certificate;
+pub(crate) mod certificate_text;
 mod client_cert;
 mod connection;
 mod errors;
 mod file;
-mod file_contents;
+pub(crate) mod file_contents;
 pub(crate) mod provider;
 mod refused;
 mod trust;

@@ -688,7 +688,7 @@ fn a_dry_run_fails_if_picored_could_not_send() {
     with_hook(|hook, shell| {
         let mut handler = hook.handler(shell, "ok", "json");
         handler.env("PICORED_DRY_RUN", "1").env("WEBHOOK_URL", format!("https://127.0.0.1:{}/", hook.port));
-        assert_ends(handler.env("SSL_CERT_FILE", "/dev/null"), 1, "ca-certificates");
+        assert_ends(handler.env("SSL_CERT_FILE", "/dev/null"), 1, "/dev/null has no certificate");
         assert_ends(handler.env("WEBHOOK_HEADER", "a s3cret: b"), 78, "WEBHOOK_HEADER");
     });
 }

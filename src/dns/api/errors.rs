@@ -99,9 +99,9 @@ impl Api<'_> {
                 ErrorClass::TooLarge,
                 format!("the answer to {request} is larger than {} MiB", REPLY_MAX >> 20),
             ),
-            HttpFault::Untrusted(why) => Error::refused(format!(
-                "the certificate of {title} is not trusted ({why}): are ca-certificates installed and is the clock right?"
-            )),
+            HttpFault::Untrusted(why) => {
+                Error::refused(format!("the certificate of {title} is not trusted: {why}"))
+            }
             HttpFault::Setting(why) | HttpFault::NoTrustStore(why) => Error::setting(why),
             HttpFault::Unreachable(why) => {
                 Error::new(ErrorClass::Unavailable, format!("cannot reach {title}: {why} ({request})"))

@@ -119,9 +119,10 @@ fn explain(error: Error) -> HttpFault {
 
 fn explain_tls(error: &rustls::Error) -> HttpFault {
     use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
-    use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage, PeerIncompatible};
+    use rustls::Error::{AlertReceived, General, InvalidCertificate, InvalidMessage, PeerIncompatible};
 
     match error {
+        General(why) => HttpFault::Untrusted(why.clone()),
         InvalidCertificate(why) => HttpFault::Untrusted(why.to_string()),
         PeerIncompatible(_) | AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion) => {
             HttpFault::Unreachable(

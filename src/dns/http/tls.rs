@@ -19,6 +19,9 @@ use ureq::unversioned::transport::{
     Buffers, ConnectionDetails, Connector, Either, LazyBuffers, NextTimeout, Transport, TransportAdapter,
 };
 
+use crate::https::certificate::Certificate;
+use crate::https::certificate_text::{check_dates, wrong_name};
+
 #[derive(Debug)]
 pub struct TlsConnector(Arc<ClientConfig>);
 
@@ -27,7 +30,8 @@ pub struct TlsTransport {
     stream: StreamOwned<ClientConnection, TransportAdapter>,
 }
 
-/// Trusts a server whose own certificate is in the trust store, or is issued for its name by one that is.
+/// Trusts a certificate that is in the trust store, or is issued by one that is. A refusal is an [`rustls::Error::General`]
+/// with the reason.
 #[derive(Debug)]
 struct Verifier {
     listed: Vec<CertificateDer<'static>>,
@@ -114,6 +118,48 @@ impl fmt::Debug for TlsTransport {
     }
 }
 
+impl Verifier {
+    fn verify(
+        &self,
+        own: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        now: UnixTime,
+    ) -> Result<(), String> {
+        const ADVICE: &str = "name the certificate itself or its CA in CURL_CA_BUNDLE";
+        let fields = Certificate::parse(own).ok_or("it is malformed")?;
+        check_dates(&fields, now.as_secs()).map_err(|why| format!("it {why}"))?;
+        let parsed = ParsedCertificate::try_from(own)
+            .map_err(|_| "it is malformed or X.509 version 1; issue it again, with subjectAltName")?;
+
+        let is_listed = self.listed.iter().any(|listed| **listed == **own);
+        if !is_listed {
+            verify_server_cert_signed_by_trust_anchor(
+                &parsed,
+                &self.roots,
+                intermediates,
+                now,
+                self.algorithms.all,
+            )
+            .map_err(|_| match fields.is_self_signed() {
+                true => "it is self-signed; name it in CURL_CA_BUNDLE".into(),
+                false => format!(
+                    "no valid chain leads from \"{}\" to a trusted CA; {ADVICE}",
+                    fields.issuer_name()
+                ),
+            })?;
+        }
+
+        // `openssl req -x509` puts the name only into the subject.
+        let has_common_name =
+            fields.common_name().is_some_and(|common| common.eq_ignore_ascii_case(name.to_str().as_bytes()));
+        if is_listed && has_common_name {
+            return Ok(());
+        }
+        verify_server_name(&parsed, name).map_err(|error| wrong_name(&error, name))
+    }
+}
+
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
@@ -123,17 +169,7 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        if !self.listed.iter().any(|listed| **listed == **own) {
-            let own = ParsedCertificate::try_from(own)?;
-            verify_server_cert_signed_by_trust_anchor(
-                &own,
-                &self.roots,
-                intermediates,
-                now,
-                self.algorithms.all,
-            )?;
-            verify_server_name(&own, name)?;
-        }
+        self.verify(own, intermediates, name, now).map_err(rustls::Error::General)?;
         Ok(ServerCertVerified::assertion())
     }
 

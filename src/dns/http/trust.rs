@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use crate::check::https::BUNDLES;
 use crate::driver::disk::files::{head_of, reason};
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 
 use crate::dns::environment::Environment;
+use crate::https::file_contents::CertificatesAndKeys;
 
 /// The largest file of certificates that is read. Debian's bundle has about 220 kB.
 const FILE_MAX: usize = 4 << 20;
@@ -37,8 +37,10 @@ pub fn roots(environment: &Environment) -> Result<Vec<CertificateDer<'static>>, 
     }
 
     if roots.is_empty() {
-        let place = named.map_or("this machine's trust store", |(variable, _)| variable);
-        return Err(format!("{place} has no certificate. Are ca-certificates installed?"));
+        return Err(match named {
+            Some((variable, path)) => format!("{variable}: {path} has no certificate"),
+            None => "this machine's trust store has no certificate. Are ca-certificates installed?".into(),
+        });
     }
     Ok(roots)
 }
@@ -49,7 +51,6 @@ fn files_in(folders: &str) -> Vec<PathBuf> {
     entries.map(|entry| entry.path()).filter(|path| path.is_file()).take(FILES_MAX).collect()
 }
 
-/// The certificates in a PEM file, up to its first invalid entry.
 fn read(path: &Path) -> std::io::Result<Vec<CertificateDer<'static>>> {
-    Ok(CertificateDer::pem_slice_iter(&head_of(path, FILE_MAX)?).map_while(Result::ok).collect())
+    Ok(CertificatesAndKeys::parse(head_of(path, FILE_MAX)?).certificates)
 }

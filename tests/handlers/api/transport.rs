@@ -97,6 +97,9 @@ fn a_run_needs_no_curl_and_trusts_what_the_variables_name() {
         assert!(connections < requests, "{connections} connections for {requests} requests");
 
         run().env("SSL_CERT_FILE", &stage.path("roots/ca.pem")).ends_with(0);
+        let from_windows = format!("\u{feff}{}", stage.folder.read("roots/ca.pem").replace('\n', "\r\n"));
+        stage.folder.write("windows.pem", &from_windows);
+        run().env("CURL_CA_BUNDLE", &stage.path("windows.pem")).ends_with(0);
         run().env("SSL_CERT_DIR", &stage.path("roots")).ends_with(0);
     });
 }
@@ -106,12 +109,31 @@ fn a_self_signed_certificate_is_trusted_only_if_it_is_named() {
     with_stage(|stage| {
         let api = stage.front(stage.mock.port, "tls", Some("own.pem"));
         let run = |trusted: &str| stage.run("localhost", &api).env("CURL_CA_BUNDLE", &stage.path(trusted));
-        run("roots/ca.pem").ends_with(1).says("not trusted");
+        run("roots/ca.pem").ends_with(1).says("it is self-signed; name it in CURL_CA_BUNDLE");
+        let by_address = stage.run("127.0.0.1", &api).env("CURL_CA_BUNDLE", &stage.path("own.crt"));
+        by_address.ends_with(1).says("issue it with one for 127.0.0.1");
         assert_eq!(stage.mock.log().len(), 0);
 
         run("own.crt").ends_with(0);
         assert_eq!(stage.mock.published(), set(&["A 192.0.2.1"]));
         run("own.crt").env("CLOUDFLARE_API_TOKEN", "a\"wrong\\token").ends_with(1).says("HTTP 403");
+    });
+}
+
+#[test]
+fn an_expired_certificate_is_refused_although_it_is_named() {
+    with_stage(|stage| {
+        let expire =
+            "openssl x509 -in own.crt -key own.key -days -1 -out old.crt && cat old.crt own.key >old.pem";
+        let (exit, said) = run(Command::new("sh").args(["-c", expire]).current_dir(&stage.folder.path));
+        assert_eq!(exit, 0, "{said}");
+
+        let api = stage.front(stage.mock.port, "tls", Some("old.pem"));
+        stage
+            .run("localhost", &api)
+            .env("CURL_CA_BUNDLE", &stage.path("old.crt"))
+            .ends_with(1)
+            .says("it expired on");
     });
 }
 

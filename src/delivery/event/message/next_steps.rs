@@ -90,7 +90,7 @@ impl AlertMessage<'_> {
                 "Renew the certificate for all of the site's names, reload the web server, and run `picored doctor` on \
                  {node}."
             }
-            EventKind::SetupDiffers => "Run `picored install` with the same file on all servers.",
+            EventKind::SetupDiffers => "Run `picored install` with the same file and version on all servers.",
             EventKind::CopyDiffers => "Run `picored why` to see whether visitors get the copy on {node}.",
             EventKind::DataCopyFailing => "Run `picored copy {app}` on {node} to see the whole error.",
             EventKind::WritesLost => "On {node}, read the file that this message names.",

@@ -68,7 +68,7 @@ impl<'a> Library<'a> {
                 Err(Error::new(ErrorClass::OutOfTime, format!("no answer within DNS_TIMEOUT ({secs} s)")))
             }
             Err(RecvTimeoutError::Disconnected) => {
-                Err(Error::new(ErrorClass::Unavailable, "Python has ended; is the memory full?"))
+                Err(Error::new(ErrorClass::Unavailable, "Python has ended without an answer"))
             }
         }
     }
