@@ -13,7 +13,7 @@ use crate::support::{code, run, text};
 #[derive(Clone, Copy, PartialEq)]
 enum Fault {
     /// The proxy itself answers that the update is done.
-    PretendsToUpdate,
+    FalseSuccess,
     /// The update arrives, and nothing more is answered.
     SilentFromUpdate,
     /// The update is answered, and nothing after it.
@@ -31,7 +31,7 @@ fn behind_proxy(bind: &Bind, handler: &mut Command, fault: Fault) -> Receiver<()
         let (mut buffer, mut has_updated) = ([0; 2_048], false);
         while let Ok((mut length, client)) = front.recv_from(&mut buffer) {
             let is_update = buffer[2] >> 3 & 15 == 5;
-            if is_update && fault == Fault::PretendsToUpdate {
+            if is_update && fault == Fault::FalseSuccess {
                 buffer[2] |= 0x80;
                 buffer[4..12].fill(0);
                 length = 12;
@@ -57,7 +57,7 @@ fn an_update_that_is_accepted_but_not_applied_exits_with_75() {
         assert_eq!(run(&mut bind.handler(shell, "192.0.2.1")).0, 0);
         for set in ["192.0.2.2", ""] {
             let mut handler = bind.handler(shell, set);
-            behind_proxy(bind, handler.env("DNS_ALLOW_EMPTY", "1"), Fault::PretendsToUpdate);
+            behind_proxy(bind, handler.env("DNS_ALLOW_EMPTY", "1"), Fault::FalseSuccess);
             let (exit, said) = run(&mut handler);
             assert!(exit == 75 && said.contains("is not signed"), "{exit}: {said}");
 
