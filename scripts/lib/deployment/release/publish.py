@@ -66,7 +66,8 @@ class Publication:
             self.command = self.command_of(self.holder())
 
     def can_test(self, folder: SiteFolder) -> bool:
-        return self.root in roots_in(self.configs[folder.name]).values()
+        is_checked = self.root in roots_in(self.configs[folder.name]).values()
+        return is_checked and not folder.server.attempt("installed")[0]
 
     def exposure(self, folder: SiteFolder) -> str:
         """Names the private files that visitors get from the release in use."""
