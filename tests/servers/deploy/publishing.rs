@@ -98,6 +98,14 @@ fn uninstall(net: &Net) {
     let plan = deploy(desk, "--skip nyc1 --dry-run");
     assert!(plan.contains("nyc1: remove from DNS") && !plan.contains("would add"), "{plan}");
     deploy(desk, "--uninstall");
+
+    // Without `--purge`, the file stays.
+    for server in SERVERS.map(|name| net.at(name)) {
+        server.write("/etc/picored.json", &desk.run("cat ~/picored.json"));
+    }
+    desk.write("~/site/page", "third");
+    deploy(desk, &format!("{PUBLISH} ~/site"));
+    assert_eq!(pages(net), ["third"; 3]);
 }
 
 fn pages(net: &Net) -> [String; 3] {
