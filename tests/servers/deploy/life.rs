@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::machines::{Machine, Net, wait_for, wait_up_to};
+use crate::providers::show_released_deploy;
 use crate::site::{ADDRESSES, DEPLOY, NODES, THREE, deploy, dns, edit, init, new_dns_key, with_bind};
-use crate::support;
 
 const SITE: &str = "http://www.example.com:8080/";
 const NYC1: &str = ADDRESSES[0];
@@ -23,7 +23,14 @@ fn dns_is_right_after_each_step() {
     // As in an old file.
     desk.run("sed -i 's|http://{addr}|http://127.0.0.1|' ~/picored.json");
     edit(desk, |file| drop(file["apps"]["web"].as_object_mut().expect("an app").remove("outside")));
-    deploy(desk, released(desk));
+    // A shallow clone does not have the last release, and begins with this version.
+    let released = show_released_deploy(desk);
+    match &released {
+        Some((_, old_deploy)) => {
+            desk.run(&format!("cd /srv/released; {old_deploy} --yes ~/picored.json 2>&1"))
+        }
+        None => deploy(desk, ""),
+    };
     assert_eq!(dns(desk), ADDRESSES);
     net.at("par1").run("nginx -s stop");
     dns_becomes(desk, &[NYC1, FRA1]);
@@ -65,13 +72,6 @@ fn retiring_a_dead_majority_gives_the_last_server_its_quorum_back() {
     init(desk, SITE, &format!("fra1={FRA1}"));
     deploy(desk, "");
     assert_eq!(dns(desk), [FRA1]);
-}
-
-/// Returns the option that installs the last release. A shallow clone does not have that, and begins with this version.
-fn released(desk: &Machine) -> &'static str {
-    let Some(program) = support::released() else { return "" };
-    desk.show(&program, "/srv/released");
-    "--program /srv/released"
 }
 
 fn a_second_run_changes_nothing(net: &Net) {
