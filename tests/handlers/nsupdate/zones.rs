@@ -13,7 +13,7 @@ fn each_name_is_written_to_the_zone_that_the_server_names() {
         let before = bind.serial();
         let (exit, said) = run(&mut handler);
         let changes = names.map(|name| format!("{name}: added A 192.0.2.1")).join("; ");
-        assert_eq!((exit, said.trim_end()), (0, &*changes));
+        assert_eq!((exit, said.lines().last()), (0, Some(&*changes)));
         assert_eq!(bind.serial(), before + 1, "one transaction for each zone");
         for name in names {
             assert_eq!(bind.dig(name, "A", "+short").trim_end(), "192.0.2.1", "{name}");

@@ -139,9 +139,7 @@ impl DynamicUpdate<'_> {
     fn is_from_wildcard(&self, zone: &Zone, name: &str, kind: Rtype) -> Result<bool> {
         match self.server.update(&zone.name, &[Instruction::Require(name, kind)]) {
             Err(error) if server::has_code(&error, Rcode::NXRRSET) => {
-                if self.context.settings.is_dry_run {
-                    self.context.report.note(&format!("a wildcard answers for {name}"));
-                }
+                self.context.report.note(&format!("a wildcard answers for {name}"));
                 Ok(true)
             }
             // The write will meet the same refusal, and name it.
