@@ -77,6 +77,12 @@ pub fn has_fault() -> bool {
     report.sites.iter().any(|site| matches!(site.protection, Protection::Broken | Protection::Partly))
 }
 
+/// Whether the daemon's last test has found a fault in a site that has picored's line.
+pub fn daemon_has_found_fault() -> bool {
+    let apps = daemon::status().map(|status| status.apps).unwrap_or_default();
+    apps.iter().any(|app| matches!(app.hand_over.known(), Some(Protection::Broken | Protection::Partly)))
+}
+
 /// Leaves the servers of a pool that are down out of the test, unless a site would have no peer. Returns whether there were any.
 fn skip_peers_that_are_down(plan: &mut HandOverPlan) -> bool {
     let down = daemon::down_in_pool();

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::output::shows;
 use super::{SERVERS, SITE, empty_servers, index, pages, start_php};
 use crate::certificates::moving::wait_for_dns;
-use crate::machines::Machine;
+use crate::machines::{Machine, wait_for};
 use crate::one_file::stage::finished;
 use crate::one_file::terminal::converse;
 use crate::recipes::code_blocks;
@@ -84,6 +84,8 @@ fn the_tutorial_leads_to_two_servers_and_the_next_page_to_three() {
 
     shows(leave_output, &converse(desk, leave, &[("Take it out?", "y"), ("Remove picored", "y")]));
     wait_for_dns(&net, &["fra1", "nyc1"]);
+    // An operator takes long enough for the daemons to notice that par1 lacks the line.
+    wait_for("nyc1's next test", || nyc1.code("picored status").1.contains("web partly").then_some(()));
     file["nodes"].as_object_mut().expect("an object").remove("par1");
     desk.write("~/picored-setup/picored.json", &format!("{file:#}"));
     shows(retire_output, &converse(desk, &format!("set -e; {retire}"), &[("Go live?", "y"); 2]));

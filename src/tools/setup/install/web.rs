@@ -106,7 +106,12 @@ impl WebFiles {
         while Instant::now() < deadline && (hand_over::has_fault() || self.has_relay_fault()) {
             std::thread::sleep(POOL_PAUSE);
         }
-        // The daemon's last test may have been too early, and its status is shown next.
+        self.test_again();
+    }
+
+    /// Has the daemon test the hand-over again, and waits for the result. Its last test may be older than this install.
+    pub fn test_again(&self) {
+        let Some(plan) = self.sites() else { return };
         hand_over::test(HandOverTest {
             node: plan.node.clone(),
             must_reload: true,

@@ -9,6 +9,7 @@ use super::prepare::plan_request;
 use crate::text::alike;
 use crate::tools::host::terminal::say;
 use crate::tools::setup::apply::{self, StepReport};
+use crate::tools::setup::hand_over;
 use crate::tools::setup::install::next_servers::{NextServers, Origin};
 use crate::tools::setup::install::preflight::Findings;
 use crate::tools::setup::install::{outcome, peers, setup_folder};
@@ -92,6 +93,8 @@ impl Install<'_> {
         }
         if result.is_ok() && joins_pool {
             self.web.wait_for_pool();
+        } else if hand_over::daemon_has_found_fault() {
+            self.web.test_again();
         }
         outcome::show_status();
         result
