@@ -170,10 +170,16 @@ impl Stage {
         match self.proxy {
             Proxy::Nginx => self.certbot(server, "renew"),
             Proxy::Caddy => {
-                // Caddy has no command to renew, so it gets a certificate that is almost over.
+                // Caddy has no command to renew, so it gets a certificate that is almost over. That is signed with the CA's
+                // key, because without picored the relay asks only a server with a valid certificate.
                 server.run(
-                    "cd /srv/site/caddy-data/caddy/certificates/*/www.example.com; faketime -f -80d openssl req -x509 -days 90 \
-                     -key *.key -out *.crt -subj /CN=www.example.com -addext subjectAltName=DNS:www.example.com",
+                    "set -e; cd /srv/site/caddy-data/caddy/certificates/*/www.example.com
+                    curl -fsk https://198.18.0.1:15000/intermediates/0 >/tmp/ca.pem
+                    curl -fsk https://198.18.0.1:15000/intermediate-keys/0 >/tmp/ca.key
+                    faketime -f -80d openssl req -x509 -days 90 -set_serial 1 -CA /tmp/ca.pem -CAkey /tmp/ca.key \
+                        -key *.key -out *.crt \
+                        -subj /CN=www.example.com -addext subjectAltName=DNS:www.example.com -addext basicConstraints=CA:FALSE
+                    cat /tmp/ca.pem >>www.example.com.crt",
                 );
                 self.restart(server);
             }
@@ -277,10 +283,10 @@ pub fn compose(server: &Machine, arguments: &str) {
     server.run(&format!("cd /srv/site; docker compose {arguments}"));
 }
 
-/// That of the certificate which the server presents, if the CA has made it.
+/// That of the certificate which the server presents, if the CA has made it. The test makes the one with the serial 1.
 fn serial(server: &Machine) -> Option<String> {
     let (code, said) = server.code(
         "openssl s_client -no-CAfile -connect 127.0.0.1:443 -servername www.example.com 2>&1 | openssl x509 -noout -serial -issuer",
     );
-    (code == 0 && said.contains("Pebble")).then_some(said)
+    (code == 0 && said.contains("Pebble") && !said.starts_with("serial=01\n")).then_some(said)
 }
