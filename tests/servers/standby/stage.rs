@@ -46,6 +46,14 @@ pub struct Stage {
     pub app: App,
 }
 
+impl Drop for Stage {
+    fn drop(&mut self) {
+        for name in ["fra1", "par1"].into_iter().filter(|_| std::thread::panicking()) {
+            println!("On {name}:\n{}", self.at(name).code("tail -n 40 /var/log/picored.log; picored why").1);
+        }
+    }
+}
+
 pub struct Pause<'a>(&'a Machine);
 
 impl Drop for Pause<'_> {
