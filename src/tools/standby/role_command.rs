@@ -1,6 +1,6 @@
 //! Runs the operator's `role_command`, which restarts the application so that it reads the data that copies have brought.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
@@ -24,15 +24,37 @@ pub fn run(site: &StandbyApp<'_>, role: &str) -> Result<(), String> {
     start(site, role)?.map_or(Ok(()), RunningCommand::wait)
 }
 
+/// Waits for a standby's run of the command, and prevents another as long as the result lives. A promotion takes this before it
+/// pauses the site's writes.
+pub fn exclude_standbys_run(site: &StandbyApp<'_>) -> Option<File> {
+    lock_file(site).filter(|file| file.lock().is_ok())
+}
+
+/// `None` on a full disk, which must not keep the application from following its role.
+fn lock_file(site: &StandbyApp<'_>) -> Option<File> {
+    site.policy.role_command()?;
+    let _ = fs::create_dir_all(site.folder());
+    File::create(site.folder().join("role-command.lock")).ok()
+}
+
 /// Runs the commands of the apps whose standby is about to serve. Returns a line for each that has failed.
 ///
 /// They run side by side, so that their time limits do not add up.
 pub fn run_due<'a>(sites: impl Iterator<Item = StandbyApp<'a>>) -> String {
     let due = sites.filter(|site| site.daemon().role().is_ok_and(|role| role.stage == Stage::Restarting));
-    let started = Vec::from_iter(due.map(|site| (site.app, start(&site, "standby"))));
+    let mut started = Vec::new();
+    for site in due {
+        let lock = lock_file(&site);
+        // A promotion runs the command itself.
+        let is_promoting =
+            lock.as_ref().is_some_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)));
+        if !is_promoting {
+            started.push((site.app, start(&site, "standby"), lock));
+        }
+    }
 
     let mut failures = Vec::new();
-    for (app, command) in started {
+    for (app, command, _lock) in started {
         if let Err(why) = command.and_then(|command| command.map_or(Ok(()), RunningCommand::wait)) {
             failures.push(format!("{app}: {why}"));
         }

@@ -147,7 +147,7 @@ fn remove_working_files() {
         for name in ["dumps", "out", "tmp"] {
             let _ = fs::remove_dir_all(app.join(name));
         }
-        for name in ["record.json", "served.json", "role-command.log"] {
+        for name in ["record.json", "served.json", "role-command.log", "role-command.lock"] {
             let _ = fs::remove_file(app.join(name));
         }
         let _ = fs::remove_dir(app.join("saved"));

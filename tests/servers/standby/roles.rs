@@ -60,7 +60,10 @@ fn gitea_loses_nothing_in_a_failover_a_promotion_a_restart_and_on_the_way_back()
         "{AS_SITE_USER} env -i PATH=/usr/bin USER=www-data HOME=/tmp /srv/gitea/bin/gitea -c /srv/app.ini"
     );
 
-    let pause = stage.pause_copies("par1");
+    // A check that saw the change of application would make the later stop a relapse, after which a primary waits for long.
+    for server in [par1, fra1] {
+        server.run("pkill -x cron; picored stop");
+    }
     for server in [fra1, par1] {
         server.show(GITEA.as_ref(), "/srv/gitea");
         server.write("/srv/app.ini", &GITEA_SETTINGS.replace("/srv/data", "/var/lib/gitea"));
@@ -71,7 +74,12 @@ fn gitea_loses_nothing_in_a_failover_a_promotion_a_restart_and_on_the_way_back()
         );
     }
     fra1.run(&format!("{gitea} admin user create --admin --username ann --password secret-secret --email ann@example.com --must-change-password=false"));
-    drop(pause);
+    for server in [fra1, par1] {
+        server.run("cron; picored run --cron");
+    }
+    for server in [fra1, par1] {
+        wait_for("both to be up", || server.code("picored status").1.contains("2 of 2 alive").then_some(()));
+    }
     stage.fail_over_to(FRA1);
     apply(&stage, from_manual("/var/lib/gitea"));
 
@@ -147,6 +155,23 @@ fn a_program_with_a_replaced_file_needs_the_command_and_a_failing_command_stops_
     stage.write(PAR1, 1);
     stage.copy_as_standby("fra1");
     stage.wait_until_well("par1");
+}
+
+#[test]
+fn a_promotion_waits_for_the_standbys_run_of_the_command() {
+    let Some(stage) = Stage::pair(App::Sqlite) else { return };
+    let [fra1, par1] = ["fra1", "par1"].map(|name| stage.at(name));
+    let command = "mkdir /tmp/busy || exit 1; [ $PICORED_ROLE = primary ] || sleep 30; rmdir /tmp/busy";
+    apply(&stage, &format!(r#""role_command": "{command}""#));
+    stage.write(FRA1, 1);
+    stage.copy("par1");
+
+    fra1.run("pkill -x python3");
+    wait_for("the standby's run", || par1.try_run("test -d /tmp/busy").then_some(()));
+    par1.run("picored promote web");
+
+    stage.fail_over_to(PAR1);
+    stage.write(PAR1, 1);
 }
 
 #[test]

@@ -50,6 +50,7 @@ pub enum Consent {
 /// Promotes this server. The caller must hold the app's lock.
 pub fn run(site: &StandbyApp<'_>, consent: Consent, say: Say<'_>) -> Result<(), String> {
     let (daemon, me, is_forced) = (site.daemon(), site.node(), consent == Consent::Forced);
+    let _lock = role_command::exclude_standbys_run(site);
     let role = daemon.role()?;
     if !role.has_settled {
         return Err("picored has just started; try again in a minute".into());
