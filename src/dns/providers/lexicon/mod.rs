@@ -40,7 +40,7 @@ pub const PROFILE: Profile = Profile {
 
 struct Lexicon<'a> {
     context: Context<'a>,
-    library: Library<'a>,
+    python: Library<'a>,
     facts: Facts,
     families: Vec<Family>,
     /// Each name's records that are not addresses. A run reads them only once.
@@ -73,14 +73,14 @@ enum Row {
 pub fn connect(context: Context<'_>) -> Result<Box<dyn Provider + '_>> {
     let Context { environment, settings, .. } = context;
     let wanted = settings::wanted(&PROFILE, environment, &settings.names)?;
-    let library = Library::connect(context)
+    let python = Library::connect(context)
         .map_err(|_| Error::setting("only the script /etc/picored/handlers/lexicon can start this"))?;
 
     let ttl = environment.get("DNS_TTL").map(|_| wanted.ttl.secs);
-    let facts = library.call("start", json!([ttl, settings.zone.is_some()]))?;
+    let facts = python.call("start", json!([ttl, settings.zone.is_some()]))?;
     Ok(Box::new(Lexicon {
         context,
-        library,
+        python,
         facts,
         families: wanted.families,
         other_records: Mutex::default(),
@@ -96,7 +96,7 @@ impl Provider for Lexicon<'_> {
         if !name.contains('.') && self.context.settings.zone.is_none() {
             return Ok(None);
         }
-        match self.library.call::<bool>("open", json!([name])) {
+        match self.python.call::<bool>("open", json!([name])) {
             Ok(is_zone) => Ok(is_zone.then(|| Zone::named(name))),
             // The library does not tell a missing zone from refused credentials.
             Err(error) if error.is_refusal() => {
@@ -130,7 +130,7 @@ impl Provider for Lexicon<'_> {
         let mut is_proved = true;
         for name in &update.names {
             is_proved &= self
-                .library
+                .python
                 .call::<bool>("test_write", json!([update.zone.name, name, self.families[0].as_str()]))?;
         }
         Ok(if is_proved {
@@ -155,7 +155,7 @@ impl Provider for Lexicon<'_> {
 
 impl Lexicon<'_> {
     fn list(&self, zone: &Zone, name: &str, kind: &str) -> Result<Vec<Row>> {
-        self.library.call("records", json!([zone.name, name, kind]))
+        self.python.call("records", json!([zone.name, name, kind]))
     }
 
     fn addresses(&self, zone: &Zone, name: &str) -> Result<Vec<Record>> {
@@ -203,7 +203,7 @@ impl Lexicon<'_> {
                 steps.iter().map(|step| (step.set().family.as_str(), json!(step.addresses()))),
             );
             let send = || {
-                self.library
+                self.python
                     .call("replace", json!([zone.name, name, sets]))
                     .map_err(|error| about(&name, error))
             };
@@ -254,7 +254,7 @@ impl Lexicon<'_> {
 
         let family = Family::of(address).as_str();
         let what = format!("cannot {verb} {family} {address} at {name}");
-        match self.library.call::<Option<String>>(method, json!([zone.name, name, family, address])) {
+        match self.python.call::<Option<String>>(method, json!([zone.name, name, family, address])) {
             Ok(reason) => Ok(reason.map(|reason| about(&what, Error::refused(reason)))),
             Err(error) => Err(about(&what, error)),
         }
