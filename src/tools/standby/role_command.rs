@@ -1,6 +1,6 @@
 //! Runs the operator's `role_command`, which restarts the application so that it reads the data that copies have brought.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
@@ -24,31 +24,37 @@ pub fn run(site: &StandbyApp<'_>, role: &str) -> Result<(), String> {
     start(site, role)?.map_or(Ok(()), RunningCommand::wait)
 }
 
-/// Waits for a standby's run of the command, and prevents another as long as the result lives. A promotion takes this before it
-/// pauses the site's writes.
-pub fn exclude_standbys_run(site: &StandbyApp<'_>) -> Option<File> {
-    lock_file(site).filter(|file| file.lock().is_ok())
-}
+/// Keeps other processes from running an app's command while it lives.
+pub struct CommandLock(Option<File>);
 
-/// `None` on a full disk, which must not keep the application from following its role.
-fn lock_file(site: &StandbyApp<'_>) -> Option<File> {
-    site.policy.role_command()?;
-    let _ = fs::create_dir_all(site.folder());
-    File::create(site.folder().join("role-command.lock")).ok()
+impl CommandLock {
+    /// Waits for a run that is under way. A broken disk gives no lock, and the application still follows its role.
+    pub fn take(site: &StandbyApp<'_>) -> Self {
+        let file = site.policy.role_command().and_then(|_| {
+            let _ = fs::create_dir_all(site.folder());
+            File::create(site.folder().join("role-command.lock")).ok()
+        });
+        Self(file.filter(|file| file.lock().is_ok()))
+    }
+
+    /// Lets a standby run its command during `wait`, so that an open question does not keep it from serving.
+    pub fn released_during<T>(&self, wait: impl FnOnce() -> T) -> T {
+        let _ = self.0.as_ref().map(File::unlock);
+        let result = wait();
+        let _ = self.0.as_ref().map(File::lock);
+        result
+    }
 }
 
 /// Runs the commands of the apps whose standby is about to serve. Returns a line for each that has failed.
 ///
 /// They run side by side, so that their time limits do not add up.
 pub fn run_due<'a>(sites: impl Iterator<Item = StandbyApp<'a>>) -> String {
-    let due = sites.filter(|site| site.daemon().role().is_ok_and(|role| role.stage == Stage::Restarting));
     let mut started = Vec::new();
-    for site in due {
-        let lock = lock_file(&site);
-        // A promotion runs the command itself.
-        let is_promoting =
-            lock.as_ref().is_some_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)));
-        if !is_promoting {
+    for site in sites.filter(is_due) {
+        let lock = CommandLock::take(&site);
+        // A promotion that held the lock may have made this server the primary.
+        if is_due(&site) {
             started.push((site.app, start(&site, "standby"), lock));
         }
     }
@@ -60,6 +66,10 @@ pub fn run_due<'a>(sites: impl Iterator<Item = StandbyApp<'a>>) -> String {
         }
     }
     failures.join("\n")
+}
+
+fn is_due(site: &StandbyApp<'_>) -> bool {
+    site.daemon().role().is_ok_and(|role| role.stage == Stage::Restarting)
 }
 
 fn start(site: &StandbyApp<'_>, role: &str) -> Result<Option<RunningCommand>, String> {

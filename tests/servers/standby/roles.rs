@@ -175,6 +175,24 @@ fn a_promotion_waits_for_the_standbys_run_of_the_command() {
 }
 
 #[test]
+fn a_standby_runs_the_command_after_a_promotion_that_has_failed() {
+    let Some(stage) = Stage::pair(App::Sqlite) else { return };
+    let [fra1, par1] = ["fra1", "par1"].map(|name| stage.at(name));
+    apply(&stage, r#""role_command": "touch /tmp/$PICORED_ROLE""#);
+    stage.write(FRA1, 1);
+    stage.copy("par1");
+
+    // This stands for a promotion that waits for the primary's sshd.
+    par1.run("flock /var/lib/picored-copy/apps/web/role-command.lock sleep 600 >/dev/null 2>&1 &");
+    fra1.run("pkill -x python3");
+    wait_for("the standby to wait", || par1.try_run("grep -q -- '-> FLOCK' /proc/locks").then_some(()));
+    par1.run("test ! -e /tmp/standby; pkill -f 'sleep 60[0]'");
+
+    stage.fail_over_to(PAR1);
+    wait_for("the standby's run", || par1.try_run("test -e /tmp/standby").then_some(()));
+}
+
+#[test]
 fn the_command_promotes_postgresql_with_its_own_replication() {
     let Some(stage) = Stage::pair(App::PostgreSql) else { return };
     let [fra1, par1] = ["fra1", "par1"].map(|name| stage.at(name));

@@ -17,6 +17,7 @@ use super::fetch::repair::{self, Threshold};
 use super::fetch::{self, CopyOccasion};
 use super::link::SshLink;
 use super::record::CopyRecord;
+use super::role_command::CommandLock;
 use super::site::{Say, StandbyApp};
 use super::{jobs, loss, role_command};
 use crate::control::copy::CopyStep;
@@ -50,7 +51,8 @@ pub enum Consent {
 /// Promotes this server. The caller must hold the app's lock.
 pub fn run(site: &StandbyApp<'_>, consent: Consent, say: Say<'_>) -> Result<(), String> {
     let (daemon, me, is_forced) = (site.daemon(), site.node(), consent == Consent::Forced);
-    let _lock = role_command::exclude_standbys_run(site);
+    // The wait for a standby's run comes before the site's writes are paused.
+    let lock = CommandLock::take(site);
     let role = daemon.role()?;
     if !role.has_settled {
         return Err("picored has just started; try again in a minute".into());
@@ -69,12 +71,12 @@ pub fn run(site: &StandbyApp<'_>, consent: Consent, say: Say<'_>) -> Result<(), 
     };
     match last_copy {
         LastCopy::Made => {}
-        LastCopy::NotTried => go_on_without_primary(site, &role, &members, consent, say)?,
+        LastCopy::NotTried => go_on_without_primary(site, &role, &members, consent, &lock, say)?,
         LastCopy::Failed(why) if consent == Consent::Asked => {
             say(&format!("the last copy has failed: {why}"));
-            go_on_without_primary(site, &role, &members, consent, say)?;
+            go_on_without_primary(site, &role, &members, consent, &lock, say)?;
         }
-        LastCopy::Failed(why) => go_on_without_primary(site, &role, &members, consent, say)
+        LastCopy::Failed(why) => go_on_without_primary(site, &role, &members, consent, &lock, say)
             .map_err(|obstacle| format!("the last copy has failed: {why}; {obstacle}"))?,
     }
 
@@ -121,6 +123,7 @@ fn go_on_without_primary(
     before: &Role,
     members: &[Member],
     consent: Consent,
+    lock: &CommandLock,
     say: Say<'_>,
 ) -> Result<(), String> {
     let is_forced = consent == Consent::Forced;
@@ -137,7 +140,8 @@ fn go_on_without_primary(
         say(&describe_age(site.node(), &role));
     }
     if is_standby && consent == Consent::Asked {
-        terminal::confirm(&format!("Make {} the primary, without the writes that it lacks?", site.node()))?;
+        let question = format!("Make {} the primary, without the writes that it lacks?", site.node());
+        lock.released_during(|| terminal::confirm(&question))?;
         // The primary may have returned while the question was open.
         require_no_obstacle(site, before, consent)?;
     }
