@@ -1,6 +1,9 @@
 //! The benchmark of `scripts/dev/copy-costs`, and a test of its most important figure.
 
-use super::stage::{App, FRA1, SAVES, Stage};
+use std::path::PathBuf;
+
+use super::stage::{App, FRA1, PAR1, SAVES, Stage};
+use crate::bare;
 use crate::machines::Machine;
 
 const COPIES_A_MONTH: f64 = 30.0 * 24.0 * 60.0;
@@ -31,7 +34,10 @@ fn table_of_copy_costs() {
     for (app, name) in
         [(App::Sqlite, "SQLite"), (App::WordPress, "MariaDB and wp-content"), (App::PostgreSql, "PostgreSQL")]
     {
-        let stage = Stage::pair(app).expect("test machines");
+        let program =
+            std::env::var_os("PICORED").map(PathBuf::from).or_else(bare::program).expect("a program");
+        let stage =
+            Stage::with_program(app, &format!("{FRA1} fra1\n{PAR1} par1"), &program).expect("test machines");
         stage.at("par1").run("mount -o remount,size=8g /var/lib");
         for (megabytes, added) in [(50, 50), (500, 450)] {
             add_rows(app, stage.at("fra1"), added);
