@@ -10,6 +10,7 @@ mod data;
 mod engine;
 mod judges;
 mod mixes;
+mod plot;
 mod soak;
 mod splits;
 mod stories;

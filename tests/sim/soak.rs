@@ -4,10 +4,9 @@
 
 use std::time::Duration;
 
-use crate::engine::faults::{Faults, play, stop_faults};
 use crate::engine::world::World;
 use crate::judges::mailbox;
-use crate::swarm::{QUIET_AFTER, QUIET_FOR, comes_to_rest, is_right};
+use crate::swarm::{QUIET_AFTER, QUIET_FOR, comes_to_rest, draw, faults, is_right};
 use crate::{first_seed, hours, mins, number_from_environment, say};
 
 const FAULTS_FOR: Duration = mins(20);
@@ -15,10 +14,8 @@ const FAULTS_FOR: Duration = mins(20);
 const NOISE: i64 = 16 << 10;
 
 /// Injects faults, and then waits until the records are correct and no handler runs.
-fn cycle(world: &mut World) {
-    let mut faults = Faults::draw_mendable(world);
-    play(world, &mut faults, FAULTS_FOR);
-    stop_faults(world);
+fn cycle(world: &mut World, number: u64) {
+    faults::play(world, &draw::mendable(10_000 * world.seed + number, world.nodes.len(), FAULTS_FOR));
     world.expect_within(mins(5), "all see all after the faults", World::all_see_all);
     comes_to_rest(world);
     world.run_for(QUIET_AFTER);
@@ -44,7 +41,7 @@ fn weeks_of_faults_leak_no_memory() {
     world.inspect_every = mins(1);
     let (begin, mut now, mut in_use) = (world.now, 0, Vec::new());
     while world.now.since(begin) < time {
-        now += allocation_counter::measure(|| cycle(&mut world)).bytes_current;
+        now += allocation_counter::measure(|| cycle(&mut world, in_use.len() as u64)).bytes_current;
         in_use.push(now);
         if in_use.len() % 50 == 0 {
             say(&format!(

@@ -1,139 +1,239 @@
 //! Clusters that are split, and servers that are up by turns. The faults last for minutes and the timing is the
-//! default, so [`crate::judges::visitors`] sees what DNS answers meanwhile.
+//! default, so the promises cover what DNS answers meanwhile.
 
 use std::time::Duration;
 
 use picored::membership::State;
+use picored::rng::Rng;
 use picored::safety::ranking::backup::Backup;
+use serde::{Deserialize, Serialize};
 
 use crate::engine::node::{Health, Node};
+use crate::engine::settings::Protocol;
 use crate::engine::world::{Down, World};
 use crate::judges::mailbox;
+use crate::plot::{Cluster, Plot, Server, Step, generator, play_stored, secs_below};
 use crate::stories::failover::at_rest;
 use crate::stories::readme;
-use crate::swarm::{Recipe, is_right};
+use crate::swarm::draw::one_of;
+use crate::swarm::is_right;
 use crate::{for_seeds, mins, search, secs};
 
 const NODES_MAX: usize = 9;
 
-fn cluster(seed: u64, nodes: usize) -> World {
-    let mut world = World::new(seed).nodes(nodes).app("web");
-    let recipe = Recipe::draw(seed);
-    if recipe.is_readme {
-        world.settings = readme::settings(false);
-    } else {
-        world.settings.protocol = recipe.protocol;
-        world.settings.witnesses = 1;
-        world.settings.members = true;
-        world.settings.handlers.push(mailbox::handler(&world, seed));
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Splits {
+    servers: usize,
+    /// Without this, the settings are those that `init` writes.
+    protocol: Option<Protocol>,
+    /// Which of the ways to set up the handler `mail`.
+    mail: u64,
+    /// Only n2 is published while it is well.
+    backups: bool,
+    /// When everything is repaired.
+    faults_secs: u64,
+}
+
+impl Cluster for Splits {
+    type Change = Change;
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", rename_all_fields = "kebab-case")]
+pub enum Change {
+    /// Replaces any earlier cut.
+    Split {
+        side: Vec<Server>,
+        visitors_lose: Vec<Server>,
+    },
+    PowerCut,
+    Start,
+    /// This and the next one spare the servers that are not in DNS.
+    PowerCutIfPublished,
+    HealthIfPublished(Health),
+}
+
+#[test]
+fn splits() {
+    search(120, |seed| draw(seed).play_or_shrink(|plot| play(plot, seed)));
+}
+
+#[test]
+fn stored_plots() {
+    play_stored("splits", play);
+}
+
+pub fn draw(seed: u64) -> Plot<Splits> {
+    let mut author = Author { rng: generator(seed), steps: Vec::new(), at: Duration::ZERO };
+    let kinds = [Author::lasting_split, Author::moving_cut, Author::up_by_turns];
+    let servers = kinds[seed as usize % 3](&mut author, seed as usize / 3);
+    let cluster = Splits { faults_secs: author.at.as_secs(), ..settings(&mut author.rng, servers) };
+    Plot { cluster, steps: author.steps }
+}
+
+fn settings(rng: &mut Rng, servers: usize) -> Splits {
+    Splits {
+        servers,
+        protocol: one_of(rng, [None, Some(Protocol::Tcp), Some(Protocol::Http), Some(Protocol::Https)]),
+        mail: rng.below(8) as u64,
+        backups: rng.chance(0.2),
+        faults_secs: 0,
     }
-    if world.rng.chance(0.2) {
-        world.settings.backup = Some(Backup::new(1, vec!["n2".into()]));
+}
+
+/// Each kind of plot goes through the sizes with its `number`, and returns the number of servers.
+struct Author {
+    rng: Rng,
+    steps: Vec<Step<Change>>,
+    at: Duration,
+}
+
+impl Author {
+    /// After a while, the published servers die, or their web servers stop or answer 502.
+    fn lasting_split(&mut self, number: usize) -> usize {
+        let shapes: Vec<_> =
+            (2..=NODES_MAX).flat_map(|nodes| (1..=nodes / 2).map(move |few| (nodes, few))).collect();
+        let (servers, few) = shapes[number % shapes.len()];
+        let order = self.shuffled(servers);
+        self.split(&order, few);
+        self.wait(secs(30), mins(12));
+
+        let health = if self.rng.chance(0.4) { Health::Wrong } else { Health::Down };
+        let change = if self.rng.chance(0.7) {
+            Change::PowerCutIfPublished
+        } else {
+            Change::HealthIfPublished(health)
+        };
+        self.steps.push(Step::on_all(self.at, change));
+        self.at += mins(4);
+        servers
     }
-    let mut world = at_rest(world);
-    world.always("the name is never empty", |world| !world.records("web").is_empty());
-    world
-}
 
-/// Cuts `count` random servers off from the rest, and returns them.
-fn split(world: &mut World, count: usize) -> Vec<usize> {
-    let mut order: Vec<usize> = (0..world.nodes.len()).collect();
-    world.rng.shuffle(&mut order);
-    split_at(world, &order, count);
-    order[..count].to_vec()
-}
-
-/// Replaces any earlier cut. Visitors lose one side, or neither.
-fn split_at(world: &mut World, order: &[usize], count: usize) {
-    let (one, other) = order.split_at(count);
-    let names: Vec<String> = one.iter().map(|&index| world.nodes[index].name.clone()).collect();
-    world.heal();
-    world.partition(&names.iter().map(String::as_str).collect::<Vec<_>>());
-    world.visitors.cut_off = [one, other, &[]][world.rng.below(3)].iter().copied().collect();
-}
-
-fn wait(world: &mut World, least: Duration, most: Duration) {
-    let time = least + world.rng.duration_below(most - least);
-    world.run_for(time);
-}
-
-/// The published servers die, or their web servers stop or answer 502.
-fn break_the_published(world: &mut World) {
-    let dies = world.rng.chance(0.7);
-    let health = if Recipe::draw(world.seed).has_wrong_answers { Health::Wrong } else { Health::Down };
-    for name in world.records("web") {
-        match dies {
-            true => world.crash(&name, Down::Machine),
-            false => world.set_health(&name, "web", health),
+    fn moving_cut(&mut self, number: usize) -> usize {
+        let servers = 3 + number % (NODES_MAX - 2);
+        let usual = self.shuffled(servers);
+        for _ in 0..2 + self.rng.below(4) {
+            let order = if self.rng.chance(0.7) { usual.clone() } else { self.shuffled(servers) };
+            let count = 1 + self.rng.below(servers - 1);
+            self.split(&order, count);
+            self.wait(secs(10), mins(3));
         }
+        self.wait(secs(10), mins(10));
+        servers
+    }
+
+    /// Some servers are switched off, and then some of those that were off before are switched on.
+    fn up_by_turns(&mut self, number: usize) -> usize {
+        let servers = 2 + number % 4;
+        let mut is_on = vec![true; servers];
+        for _ in 0..3 + self.rng.below(4) {
+            let was_on = is_on.clone();
+            for server in (0..servers).filter(|&server| was_on[server] && self.rng.chance(0.6)) {
+                self.steps.push(Step::on(self.at, server, Change::PowerCut));
+                is_on[server] = false;
+            }
+            self.wait(secs(0), secs(40));
+            for server in (0..servers).filter(|&server| !was_on[server] && self.rng.chance(0.8)) {
+                self.steps.push(Step::on(self.at, server, Change::Start));
+                is_on[server] = true;
+            }
+            self.wait(secs(20), mins(5));
+        }
+        servers
+    }
+
+    fn shuffled(&mut self, servers: usize) -> Vec<Server> {
+        let mut order = Vec::from_iter((0..servers).map(Server));
+        self.rng.shuffle(&mut order);
+        order
+    }
+
+    /// Visitors lose one side, or neither.
+    fn split(&mut self, order: &[Server], count: usize) {
+        let (one, other) = order.split_at(count);
+        let visitors_lose = one_of(&mut self.rng, [one, other, &[]]).to_vec();
+        self.steps.push(Step::on_all(self.at, Change::Split { side: one.to_vec(), visitors_lose }));
+    }
+
+    fn wait(&mut self, least: Duration, most: Duration) {
+        self.at += least + secs_below(&mut self.rng, most - least);
     }
 }
 
-fn repair(world: &mut World) {
+fn play(plot: &Plot<Splits>, seed: u64) {
+    let mut world = start(&plot.cluster, seed);
+    let began = world.now;
+    for (done, step) in plot.steps.iter().enumerate() {
+        world.run_to(began + step.at);
+        if let [Step { at, change: Change::Split { side, .. }, .. }] = &plot.steps[..done]
+            && step.at - *at > mins(3)
+            && 2 * side.len() < world.nodes.len()
+        {
+            for &Server(index) in side {
+                let quorum = world.ask(index, r#"{"cmd":"status"}"#)["quorum"].take();
+                assert!(quorum["has"] == false, "{}", world.blame("a minority has a quorum"));
+            }
+        }
+        apply(&mut world, step);
+    }
+    world.run_to(began + secs(plot.cluster.faults_secs));
+
     world.heal();
     world.visitors.cut_off.clear();
     world.names().iter().for_each(|name| world.set_health(name, "web", Health::Up));
     world.start_all();
     world.expect_within(mins(12), "all are published again", |world| is_right(world));
     world.run_for(mins(5));
-    mailbox::judge(world);
+    mailbox::judge(&world);
 }
 
-/// The seeds go through every size and proportion.
-fn lasting_split(seed: u64) {
-    let shapes: Vec<_> =
-        (2..=NODES_MAX).flat_map(|nodes| (1..=nodes / 2).map(move |few| (nodes, few))).collect();
-    let (nodes, few) = shapes[(seed / 3) as usize % shapes.len()];
-    let mut world = cluster(seed, nodes);
-    let smaller = split(&mut world, few);
-    wait(&mut world, secs(30), mins(12));
-    let has_noticed = world.now.since(world.disturbed_at) > mins(3);
-    for index in smaller.into_iter().filter(|_| has_noticed && 2 * few < nodes) {
-        let waits = world.nodes[index].agent.as_ref().is_some_and(|agent| agent.waits());
-        assert!(waits, "{}", world.blame("a minority has a quorum"));
-    }
-    break_the_published(&mut world);
-    world.run_for(mins(4));
-    repair(&mut world);
-}
+fn apply(world: &mut World, step: &Step<Change>) {
+    let names = &world.names()[step.servers(world.nodes.len())];
+    let mut published = world.records("web");
+    published.retain(|name| names.contains(name));
 
-fn moving_cut(seed: u64) {
-    let nodes = 3 + (seed / 3) as usize % (NODES_MAX - 2);
-    let mut world = cluster(seed, nodes);
-    let mut order: Vec<usize> = (0..nodes).collect();
-    world.rng.shuffle(&mut order);
-    for _ in 0..2 + world.rng.below(4) {
-        let count = 1 + world.rng.below(nodes - 1);
-        match world.rng.chance(0.7) {
-            true => split_at(&mut world, &order, count),
-            false => drop(split(&mut world, count)),
+    match &step.change {
+        Change::Split { side, visitors_lose } => {
+            let side = Vec::from_iter(side.iter().copied().map(String::from));
+            world.heal();
+            world.partition(&Vec::from_iter(side.iter().map(String::as_str)));
+            world.visitors.cut_off = visitors_lose.iter().map(|server| server.0).collect();
         }
-        wait(&mut world, secs(10), mins(3));
-    }
-    wait(&mut world, secs(10), mins(10));
-    repair(&mut world);
-}
-
-/// Some servers are switched off, and then some of those that were off before are switched on.
-fn up_by_turns(seed: u64) {
-    let nodes = 2 + (seed / 3) as usize % 4;
-    let mut world = cluster(seed, nodes);
-    for _ in 0..3 + world.rng.below(4) {
-        let (on, off): (Vec<_>, Vec<_>) = world.names().into_iter().partition(|it| world.node(it).powered);
-        for name in on {
-            if world.rng.chance(0.6) {
-                world.crash(&name, Down::Machine);
+        Change::PowerCut => names.iter().for_each(|name| world.crash(name, Down::Machine)),
+        Change::Start => {
+            for name in names {
+                if !world.node(name).is_running() {
+                    world.start(name);
+                }
             }
         }
-        wait(&mut world, secs(0), secs(40));
-        for name in off {
-            if world.rng.chance(0.8) {
-                world.start(&name);
-            }
+        Change::PowerCutIfPublished => published.iter().for_each(|name| world.crash(name, Down::Machine)),
+        Change::HealthIfPublished(health) => {
+            published.iter().for_each(|name| world.set_health(name, "web", *health));
         }
-        wait(&mut world, secs(20), mins(5));
     }
-    repair(&mut world);
+}
+
+fn start(cluster: &Splits, seed: u64) -> World {
+    let mut world = World::new(seed).nodes(cluster.servers).app("web");
+    if let Some(protocol) = cluster.protocol {
+        world.settings.protocol = protocol;
+        world.settings.witnesses = 1;
+        world.settings.members = true;
+        world.settings.handlers.push(mailbox::handler(&world, cluster.mail));
+    } else {
+        world.settings = readme::settings(false);
+    }
+    world.settings.backup = cluster.backups.then(|| Backup::new(1, vec!["n2".into()]));
+
+    let mut world = at_rest(world);
+    world.always("the name is never empty", |world| !world.records("web").is_empty());
+    world
+}
+
+fn cluster(seed: u64, servers: usize) -> World {
+    start(&settings(&mut generator(seed), servers), seed)
 }
 
 /// Goal: a suspect is no part of a stable majority.
@@ -146,7 +246,7 @@ fn a_minority_gains_no_quorum_when_the_cut_moves() {
         let has_lost_two =
             |world: &mut World| world.view(0).iter().filter(|it| it.is(&["failed"])).count() == 2;
         world.expect_within(mins(2), "two have failed", has_lost_two);
-        wait(&mut world, secs(20), secs(45));
+        world.run_for(secs(20 + seed % 25));
         world.heal();
         world.partition(&["n1", "n2"]);
         world.run_for(mins(5));
@@ -210,9 +310,4 @@ fn a_half_of_other_servers_waits_anew() {
         world.expect_within(mins(1), "the new half acts", acts);
         assert!(world.now.since(since) >= secs(14), "{:?}", world.now.since(since));
     });
-}
-
-#[test]
-fn splits() {
-    search(120, |seed| [lasting_split, moving_cut, up_by_turns][seed as usize % 3](seed));
 }

@@ -1,7 +1,7 @@
 //! A primary whose data picored copies: stories, and a search whose judge follows each write.
 
 pub mod children;
-mod search;
+pub mod search;
 
 use std::time::Duration;
 

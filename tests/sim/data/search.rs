@@ -4,12 +4,55 @@
 
 use std::collections::BTreeSet;
 
-use picored::safety::ranking::backup::Backup;
+use serde::{Deserialize, Serialize};
 
 use super::{Snapshot, cluster_with, copied_from, with_role_command};
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
+use crate::plot::{Cluster, Plot, Server, Step, generator, play_stored, secs_below};
+use crate::swarm::draw::one_of;
 use crate::{mins, search, secs};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Copied {
+    servers: usize,
+    role_command: bool,
+    /// The name servers give a proxy's addresses.
+    hides_dns: bool,
+    /// When everything is repaired.
+    faults_secs: u64,
+}
+
+impl Cluster for Copied {
+    type Change = Change;
+}
+
+/// `Start` is for a server that is off, and the others are for one that runs.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Change {
+    Start(Disk),
+    PowerCut,
+    Snapshot,
+    CutFrom(Server),
+    Heal,
+    CopyFails(bool),
+    Health(Health),
+    Prefer(Server),
+    Promote,
+}
+
+/// What a server finds at its boot. Only a primary lacks a volume.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Disk {
+    Kept,
+    Restored,
+    Reinstalled,
+    WithoutDatabase,
+    WithoutUploads,
+}
 
 #[derive(Default)]
 struct Story {
@@ -22,72 +65,102 @@ struct Story {
 
 #[test]
 fn data() {
-    search(16, play);
-}
-
-#[test]
-fn seeds_that_once_failed() {
-    [5_081, 5_180, 5_209, 12_227_321, 12_227_328, 12_227_475, 12_227_486, 12_227_647, 43_000_552]
-        .into_iter()
-        .for_each(play);
-}
-
-fn play(seed: u64) {
-    play_with(seed, copied_from("n1"));
+    search(16, |seed| draw(seed, false).play_or_shrink(|plot| play(plot, seed)));
 }
 
 #[test]
 fn data_with_a_role_command() {
-    search(8, |seed| play_with(seed, with_role_command(copied_from("n1"))));
+    search(8, |seed| draw(seed, true).play_or_shrink(|plot| play(plot, seed)));
 }
 
-fn play_with(seed: u64, backup: Option<Backup>) {
-    let mut world = cluster_with(seed, 2 + seed as usize % 2, backup);
-    world.hides_dns = seed.is_multiple_of(5);
-    let (mut story, loses_disks) = (Story::default(), !seed.is_multiple_of(3));
+#[test]
+fn stored_plots() {
+    play_stored("data", play);
+}
+
+pub fn draw(seed: u64, role_command: bool) -> Plot<Copied> {
+    use Disk::{Kept, Reinstalled, Restored, WithoutDatabase, WithoutUploads};
+    let (mut rng, servers) = (generator(seed), 2 + seed as usize % 2);
+    let (mut is_on, mut copy_fails) = (vec![true; servers], vec![false; servers]);
+    let (mut at, mut steps) = (secs(0), Vec::new());
 
     for _ in 0..12 {
-        story.disturb(&mut world, loses_disks);
-        let pause = secs(5) + world.rng.duration_below(mins(4));
-        world.live_for(pause);
+        let (server, other) = (rng.below(servers), rng.below(servers));
+        let change = match rng.below(10) {
+            _ if !is_on[server] && seed.is_multiple_of(3) => Change::Start(Kept),
+            _ if !is_on[server] => Change::Start(one_of(
+                &mut rng,
+                [Kept, Restored, Reinstalled, WithoutDatabase, WithoutUploads],
+            )),
+            0..=2 => Change::PowerCut,
+            3 => Change::Snapshot,
+            4 if server != other => Change::CutFrom(Server(other)),
+            4 | 5 => Change::Heal,
+            6 => {
+                copy_fails[server] ^= true;
+                Change::CopyFails(copy_fails[server])
+            }
+            7 => Change::Health(one_of(&mut rng, [Health::Up, Health::Wrong])),
+            8 => Change::Prefer(Server(other)),
+            _ => Change::Promote,
+        };
+        is_on[server] = change != Change::PowerCut;
+        steps.push(Step::on(at, server, change));
+        at += secs(5) + secs_below(&mut rng, mins(4));
     }
+    let cluster =
+        Copied { servers, role_command, hides_dns: seed.is_multiple_of(5), faults_secs: at.as_secs() };
+    Plot { cluster, steps }
+}
+
+fn play(plot: &Plot<Copied>, seed: u64) {
+    let Copied { servers, role_command, hides_dns, faults_secs } = plot.cluster;
+    let backup = if role_command { with_role_command(copied_from("n1")) } else { copied_from("n1") };
+    let mut world = cluster_with(seed, servers, backup);
+    world.hides_dns = hides_dns;
+
+    // A step may take time, and so delays the later ones.
+    let (mut story, mut at) = (Story::default(), secs(0));
+    for step in &plot.steps {
+        world.live_for(step.at - at);
+        at = step.at;
+        step.servers(servers).for_each(|server| story.apply(&mut world, server, step.change));
+    }
+    world.live_for(secs(faults_secs).saturating_sub(at));
+
     repair(&mut world);
     judge(&mut world, &story);
 }
 
 impl Story {
-    fn disturb(&mut self, world: &mut World, loses_disks: bool) {
-        let (index, other) = (world.rng.below(world.nodes.len()), world.rng.below(world.nodes.len()));
-        let (name, other) = (world.nodes[index].name.clone(), world.nodes[other].name.clone());
-        if !world.nodes[index].is_running() {
-            return self.start(world, &name, loses_disks);
-        }
-
-        match world.rng.below(10) {
-            0..=2 => world.crash(&name, Down::Machine),
-            3 => self.snapshots.push((name.clone(), world.snapshot(&name))),
-            4 if name != other => world.cut(&name, &other),
-            4 | 5 => world.heal(),
-            6 => world.nodes[index].copy_fails ^= true,
-            7 => {
-                let health = [Health::Up, Health::Wrong][world.rng.below(2)];
-                world.set_health(&name, "web", health);
-            }
-            8 => world.prefer(&name, &other),
-            _ => drop(world.promote(index, false)),
+    fn apply(&mut self, world: &mut World, index: usize, change: Change) {
+        let name = &world.nodes[index].name.clone();
+        let is_running = world.nodes[index].is_running();
+        match change {
+            Change::Start(disk) if !is_running => self.start(world, name, disk),
+            Change::Start(_) => {}
+            _ if !is_running => {}
+            Change::PowerCut => world.crash(name, Down::Machine),
+            Change::Snapshot => self.snapshots.push((name.clone(), world.snapshot(name))),
+            Change::CutFrom(other) => world.cut(name, &String::from(other)),
+            Change::Heal => world.heal(),
+            Change::CopyFails(fails) => world.nodes[index].copy_fails = fails,
+            Change::Health(health) => world.set_health(name, "web", health),
+            Change::Prefer(other) => world.prefer(name, &String::from(other)),
+            Change::Promote => drop(world.promote(index, false)),
         }
     }
 
-    fn start(&mut self, world: &mut World, name: &str, loses_disks: bool) {
+    fn start(&mut self, world: &mut World, name: &str, disk: Disk) {
         let before = everywhere(world);
         let snapshot = self.snapshots.iter().rfind(|(of, _)| of == name);
         let index = world.index(name);
         world.nodes[index].data.mount();
-        match (world.rng.below(5), snapshot) {
-            (0, Some((_, snapshot))) if loses_disks => world.restore(name, snapshot),
-            (1, _) if loses_disks => world.reinstall(name),
-            (2, _) if loses_disks && world.nodes[index].data.is_original() => boot_empty(world, index),
-            (3, _) if loses_disks && world.nodes[index].data.is_original() => {
+        match (disk, snapshot) {
+            (Disk::Restored, Some((_, snapshot))) => world.restore(name, snapshot),
+            (Disk::Reinstalled, _) => world.reinstall(name),
+            (Disk::WithoutDatabase, _) if world.nodes[index].data.is_original() => boot_empty(world, index),
+            (Disk::WithoutUploads, _) if world.nodes[index].data.is_original() => {
                 world.nodes[index].data.unmount_uploads();
                 world.start(name);
             }

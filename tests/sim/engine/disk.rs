@@ -4,14 +4,17 @@ use std::collections::VecDeque;
 
 use picored::agent::state::Saved;
 use picored::history::archive::History;
+use serde::{Deserialize, Serialize};
 
 /// How many old state files are kept as backups.
 const OLDER_MAX: usize = 8;
 
 /// What a restarted process finds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Memory {
     /// The state file as it was written last.
+    #[default]
     Kept,
     /// Nothing: a reinstalled machine.
     Lost,

@@ -3,7 +3,6 @@
 pub mod children;
 pub mod disk;
 pub mod event_loop;
-pub mod faults;
 pub mod lines;
 pub mod load;
 pub mod net;

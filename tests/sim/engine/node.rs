@@ -10,6 +10,7 @@ use picored::delivery::inputs::tag::{Availability, Tag};
 use picored::delivery::{Record, RunId};
 use picored::membership::{ResolveId, Timing};
 use picored::time::Instant;
+use serde::{Deserialize, Serialize};
 
 use crate::engine::disk::{Disk, Memory};
 use crate::engine::event_loop::Entry;
@@ -23,7 +24,8 @@ use crate::judges::electorate::{Changes, Shadow};
 use crate::secs;
 
 /// How an application answers its check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Health {
     Up,
     Down,
@@ -34,7 +36,8 @@ pub enum Health {
 }
 
 /// How a run of the handler goes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Behaviour {
     Succeed,
     /// Succeeds after some seconds.
@@ -119,6 +122,8 @@ pub struct Underway {
     /// The target, unless it is on this machine.
     pub public: Option<SocketAddr>,
     pub began: Instant,
+    /// The index of the local app in whose hang it waits.
+    pub hangs_in: Option<usize>,
 }
 
 /// The last finished probe of a public address.

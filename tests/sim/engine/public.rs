@@ -26,7 +26,8 @@ impl World {
     pub fn start_attempt(&mut self, index: usize, id: AttemptId, target: &Target) {
         let public = target.addr().filter(|addr| !addr.ip().is_loopback());
         let is_request = matches!(target, Target::Http(_));
-        let attempt = Underway { is_child: target.is_child(), is_request, public, began: self.now };
+        let attempt =
+            Underway { is_child: target.is_child(), is_request, public, began: self.now, hangs_in: None };
         let fresh = self.nodes[index].attempts.insert(id, attempt).is_none();
         assert!(fresh, "{}", self.blame("an attempt's number was given twice"));
         if attempt.is_child && self.nodes[index].cannot_fork {
@@ -44,10 +45,27 @@ impl World {
         if let Some(addr) = public {
             return self.send_syn(index, id, addr, 0);
         }
-        if let Some(outcome) = self.nodes[index].probe(target) {
-            let (wait, outcome) = self.under_load(index, outcome);
+        self.ask_app(index, id, checked_app(target));
+    }
+
+    fn ask_app(&mut self, index: usize, id: AttemptId, app: usize) {
+        let answer = self.nodes[index].answer(app);
+        self.nodes[index].attempts.get_mut(&id).expect("it is under way").hangs_in =
+            answer.is_none().then_some(app);
+        if let Some(answer) = answer {
+            let (wait, outcome) = self.under_load(index, answer);
             let wait = wait.as_millis() as u64;
             self.later(index, wait + 1, wait + 21, Input::Attempt { id, outcome });
+        }
+    }
+
+    /// Makes the app healthy, and has it answer the checks that wait in its hang. Any other end of a hang loses them.
+    pub fn resume_app(&mut self, index: usize, app: usize) {
+        self.nodes[index].health[app] = Health::Up;
+        let attempts = self.nodes[index].attempts.iter();
+        let waiting = attempts.filter(|(_, attempt)| attempt.hangs_in == Some(app)).map(|(id, _)| *id);
+        for id in Vec::from_iter(waiting) {
+            self.ask_app(index, id, app);
         }
     }
 
@@ -190,6 +208,16 @@ impl World {
     }
 }
 
+/// The index of the app that a local check asks.
+fn checked_app(target: &Target) -> usize {
+    let app = match target {
+        Target::Http(_) => target.addr().map(|addr| usize::from(addr.port() - APP_PORT)),
+        Target::Exec(program) => program.argv.last().and_then(|index| index.parse().ok()),
+        _ => None,
+    };
+    app.expect("no app has another check")
+}
+
 impl crate::engine::node::Node {
     /// Whether the kernel would find a listener at this port.
     pub fn listens(&self, addr: SocketAddr) -> bool {
@@ -206,16 +234,7 @@ impl crate::engine::node::Node {
         (backlog.as_millis() / 100) as u32
     }
 
-    /// Returns the result of a local check, or `None` if it hangs.
-    fn probe(&self, target: &Target) -> Option<Outcome> {
-        match target {
-            Target::Http(_) => self.answer(usize::from(target.addr()?.port().checked_sub(APP_PORT)?)),
-            Target::Exec(program) => self.answer(program.argv.last().and_then(|index| index.parse().ok())?),
-            _ => unreachable!("no app has such a check"),
-        }
-    }
-
-    /// Returns the answer of the app with this index.
+    /// Returns the answer of the app with this index, or `None` if it hangs.
     fn answer(&self, app: usize) -> Option<Outcome> {
         match self.health.get(app) {
             Some(Health::Up) if self.lacks_text => Some(Outcome::Mismatch(

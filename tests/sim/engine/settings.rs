@@ -13,6 +13,7 @@ use picored::safety::outside::Outside;
 use picored::safety::ranking::backup::Backup;
 use picored::safety::{self, AllDown, AppPolicy, MinUp, OnNoQuorum, Verify};
 use picored::wire::crypt::{Key, KeyRing};
+use serde::{Deserialize, Serialize};
 
 use crate::{hours, millis, mins, secs};
 
@@ -23,7 +24,8 @@ pub const SITE: &str = "www.example.com";
 const WITNESS_PORT: u16 = 53;
 
 /// Which nodes each `join` list names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Joins {
     /// Every node names the first N nodes.
     First(usize),
@@ -34,7 +36,8 @@ pub enum Joins {
 }
 
 /// How `verify` asks a server. The app's own check uses HTTPS with `Https`, and otherwise HTTP.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Protocol {
     Tcp,
     #[default]

@@ -11,6 +11,7 @@ use picored::membership::Timing;
 use picored::rng::{Rng, Seed};
 use picored::safety::ranking::{Instance, Verdict};
 use picored::time::Instant;
+use serde::{Deserialize, Serialize};
 
 use crate::engine::disk::Memory;
 use crate::engine::event_loop::Entry;
@@ -28,7 +29,8 @@ use crate::{millis, mins, secs};
 type Always = (&'static str, Box<dyn Fn(&World) -> bool>);
 
 /// How a node crashes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Down {
     /// Power cut: its packets and its kernel are gone too.
     Machine,
@@ -503,7 +505,10 @@ impl World {
     // Letting time pass.
 
     pub fn run_for(&mut self, time: Duration) {
-        let end = self.now + time;
+        self.run_to(self.now + time);
+    }
+
+    pub fn run_to(&mut self, end: Instant) {
         while self.step(end) {}
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use picored::time::Instant;
 
-use super::plot::{Plot, places};
+use super::playback::{Playback, places};
 use crate::engine::event_loop::TRY_TIMEOUT;
 use crate::engine::load::PROOF_TIME;
 use crate::engine::net::INTERNET;
@@ -77,10 +77,10 @@ impl Judge {
     }
 
     /// DNS must not leave out a server while it keeps a clearly worse one, nor a well one while a place is free.
-    pub fn look(&mut self, world: &World, plot: &Plot) {
+    pub fn look(&mut self, world: &World, plot: &Playback) {
         self.note_qualities(world, plot);
         self.look_at_lost_address(world, plot);
-        self.look_at_changing_address(world, plot);
+        self.look_at_changing_address(world);
         let mut before = std::mem::take(&mut self.wrongs);
         let (inside, outside): (Vec<&Node>, Vec<&Node>) =
             world.nodes.iter().partition(|node| is_in(world, node));
@@ -96,14 +96,14 @@ impl Judge {
                 let time = clock.advance(world.now, self.may_leave_out(world, plot, out, kept));
                 let what =
                     || format!("server {} is {own:?}, and left out for {:?} for {time:?}", key.0, key.1);
-                assert!(time <= WORSE_MAX, "{}", plot.blame(world, &what()));
+                assert!(time <= WORSE_MAX, "{}", world.blame(&what()));
                 self.wrongs.insert(key, clock);
             }
         }
     }
 
     /// An address that has left DNS must not return while it is a stranger's.
-    fn look_at_lost_address(&mut self, world: &World, plot: &Plot) {
+    fn look_at_lost_address(&mut self, world: &World, plot: &Playback) {
         let Some(lost) = plot.without_address.map(|server| &world.nodes[server]) else { return };
         let has_peer = lost.is_running() && world.nodes.iter().any(|other| is_heard(plot, other));
         let is_unaware = self.learning.advance(world.now, !has_peer) < LEARNING_MAX;
@@ -113,12 +113,12 @@ impl Judge {
         assert!(
             !has_returned || is_excused("returns of a lost address", &[("no peer has told it", is_unaware)]),
             "{}",
-            plot.blame(world, "the lost address is back in DNS")
+            world.blame("the lost address is back in DNS")
         );
     }
 
     /// A server must follow its host name.
-    fn look_at_changing_address(&mut self, world: &World, plot: &Plot) {
+    fn look_at_changing_address(&mut self, world: &World) {
         let Some(node) = world.nodes.iter().find(|node| node.is_behind_its_line()) else {
             self.following = FaultClock::default();
             return;
@@ -129,11 +129,11 @@ impl Judge {
             ("name outdated", node.line.as_ref().is_some_and(|line| !line.is_name_current(world.now))),
         ];
         let time = self.following.advance(world.now, is_excused("seconds at an old address", &excuses));
-        assert!(time <= FOLLOWING_MAX, "{}", plot.blame(world, "the server stays at its old address"));
+        assert!(time <= FOLLOWING_MAX, "{}", world.blame("the server stays at its old address"));
     }
 
     /// Whether DNS may leave out a server for a worse one, or for none.
-    fn may_leave_out(&self, world: &World, plot: &Plot, out: &Node, kept: Option<&Node>) -> bool {
+    fn may_leave_out(&self, world: &World, plot: &Playback, out: &Node, kept: Option<&Node>) -> bool {
         let is_behind = plot.behind.is_some_and(|(server, _)| server == out.index);
         let is_old = (self.has_missed_release && is_behind) || is_new_with_another_site(world, plot, out);
         let at_worst = quality(world, out).max(if is_old || out.was_impaired() {
@@ -167,7 +167,7 @@ impl Judge {
         is_excused("seconds in which a better server is left out", &excuses)
     }
 
-    fn note_qualities(&mut self, world: &World, plot: &Plot) {
+    fn note_qualities(&mut self, world: &World, plot: &Playback) {
         for node in &world.nodes {
             self.was_published[node.index] |= is_in(world, node);
             if quality(world, node) == Quality::Well {
@@ -210,7 +210,7 @@ impl Judge {
         }
     }
 
-    fn at_best(&self, world: &World, plot: &Plot, node: &Node) -> Quality {
+    fn at_best(&self, world: &World, plot: &Playback, node: &Node) -> Quality {
         match quality(world, node) {
             _ if may_be_slow(world, plot, node) => Quality::Impaired,
             Quality::Impaired if !is_heard(plot, node) => Quality::Well,
@@ -231,7 +231,7 @@ fn quality(world: &World, node: &Node) -> Quality {
 }
 
 /// Other servers cannot tell a hang from a slow answer, or from a fault of their own, without a well server to compare.
-fn may_be_slow(world: &World, plot: &Plot, node: &Node) -> bool {
+fn may_be_slow(world: &World, plot: &Playback, node: &Node) -> bool {
     let hangs_unheard = node.powered && node.health[0] == Health::Hang && !is_heard(plot, node);
     hangs_unheard
         && is_in(world, node)
@@ -239,14 +239,14 @@ fn may_be_slow(world: &World, plot: &Plot, node: &Node) -> bool {
 }
 
 /// The cases `outage-split` and `excluded-stays`, when `publish_max` leaves no place for a server that gives errors.
-fn stays_beside_errors(world: &World, plot: &Plot, node: &Node) -> bool {
+fn stays_beside_errors(world: &World, plot: &Playback, node: &Node) -> bool {
     let heard = world.nodes.iter().filter(|other| is_heard(plot, other)).count();
     let may_be_beyond_split = !is_heard(plot, node) && 2 * heard == world.nodes.len();
     (may_be_beyond_split || is_in_maintenance(plot, node)) && world.records("web").len() >= places(world)
 }
 
 /// A turn that ends with failing checks lasts until the operator's `maint off`.
-pub fn is_in_maintenance(plot: &Plot, node: &Node) -> bool {
+pub fn is_in_maintenance(plot: &Playback, node: &Node) -> bool {
     let last = |event| node.last_noted(event, &node.name);
     plot.awaits_maint_off(node.index) && last("maint") > last("maint-over")
 }
@@ -268,7 +268,7 @@ fn seems_withdrawn(world: &World, node: &Node) -> bool {
     world.nodes.iter().any(|viewer| world.seems_withdrawn(viewer, node, "web"))
 }
 
-fn is_heard(plot: &Plot, node: &Node) -> bool {
+fn is_heard(plot: &Playback, node: &Node) -> bool {
     node.is_running()
         && plot.apart != Some(node.index)
         && !node.is_behind_its_line()
@@ -276,12 +276,12 @@ fn is_heard(plot: &Plot, node: &Node) -> bool {
 }
 
 /// Nobody can know of a pool's new server before it has reached another one.
-fn has_joined(plot: &Plot, node: &Node) -> bool {
+fn has_joined(plot: &Playback, node: &Node) -> bool {
     plot.without_vote != Some(node.index) || !node.joined.is_empty()
 }
 
 /// A pool admits a new server only if it shows the same site as another. Nothing tells whether a different one is newer.
-fn is_new_with_another_site(world: &World, plot: &Plot, node: &Node) -> bool {
+fn is_new_with_another_site(world: &World, plot: &Playback, node: &Node) -> bool {
     let shows_site = |other: &&Node| is_heard(plot, other) && other.health[0] == Health::Up;
     let mut others = world.nodes.iter().filter(|other| other.index != node.index).filter(shows_site);
     plot.newcomer == Some(node.index)
@@ -289,12 +289,12 @@ fn is_new_with_another_site(world: &World, plot: &Plot, node: &Node) -> bool {
         && others.all(|other| other.site_version != node.site_version)
 }
 
-fn voters<'a>(world: &'a World, plot: &'a Plot) -> impl Iterator<Item = &'a Node> {
+fn voters<'a>(world: &'a World, plot: &'a Playback) -> impl Iterator<Item = &'a Node> {
     world.nodes.iter().filter(|node| plot.without_vote != Some(node.index))
 }
 
 /// The new member of a pool votes once a majority of the others has met it.
-pub fn note_new_voter(world: &World, plot: &mut Plot) {
+pub fn note_new_voter(world: &World, plot: &mut Playback) {
     let Some(new) = plot.without_vote.map(|server| &world.nodes[server]) else { return };
     let have_met_it =
         voters(world, plot).filter(|node| is_heard(plot, node) && node.joined.contains_key(&new.name));
@@ -304,14 +304,14 @@ pub fn note_new_voter(world: &World, plot: &mut Plot) {
 }
 
 /// The quorum rule: most nodes are together, or half are and the other servers are gone.
-fn can_act(world: &World, plot: &Plot) -> bool {
+fn can_act(world: &World, plot: &Playback) -> bool {
     let missing: Vec<&Node> = voters(world, plot).filter(|node| !is_heard(plot, node)).collect();
     let are_gone = missing.iter().all(|node| !node.powered || world.visitors.cut_off.contains(&node.index));
     2 * missing.len() < voters(world, plot).count() + usize::from(are_gone)
 }
 
 /// Under steady conditions, DNS and the mailbox come to rest, and all reports agree with DNS.
-pub fn assert_rest(world: &mut World, plot: &Plot, since: Instant) {
+pub fn assert_rest(world: &mut World, plot: &Playback, since: Instant) {
     let follows_probes = |node: &Node| node.powered && !is_heard(plot, node) && node.was_impaired();
     let is_needed = world.nodes.iter().any(|node| is_heard(plot, node) && node.was_impaired());
     let excuses = [
@@ -344,15 +344,15 @@ pub fn assert_rest(world: &mut World, plot: &Plot, since: Instant) {
     assert!(
         is_excused("histories at rest", &excuses) || count == 0,
         "{}",
-        plot.blame(world, &format!("no rest: {changes} changes, and {mails:?}"))
+        world.blame(&format!("no rest: {changes} changes, and {mails:?}"))
     );
 
     if let Some(what) = disagreement(world, plot) {
-        panic!("{}", plot.blame(world, &what));
+        panic!("{}", world.blame(&what));
     }
 }
 
-fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
+fn disagreement(world: &mut World, plot: &Playback) -> Option<String> {
     let in_dns = world.records("web");
     let members = world.nodes.iter().filter(|node| has_joined(plot, node)).count();
     let is_short = in_dns.len() < places(world).min(members);
@@ -409,7 +409,7 @@ fn disagreement(world: &mut World, plot: &Plot) -> Option<String> {
     None
 }
 
-fn possible_verdicts(world: &World, plot: &Plot, node: &Node) -> &'static [&'static str] {
+fn possible_verdicts(world: &World, plot: &Playback, node: &Node) -> &'static [&'static str] {
     const IMPAIRED: [&str; 9] =
         ["well", "recovered", "flapping", "old-copy", "strained", "slow", "flaky", "failing", "down"];
     let is_old = plot.behind.is_some_and(|(server, _)| server == node.index)
@@ -433,7 +433,7 @@ fn possible_verdicts(world: &World, plot: &Plot, node: &Node) -> &'static [&'sta
 }
 
 /// The last mail about the site and about each server must be true.
-fn wrong_alarm(world: &World, plot: &Plot) -> Option<String> {
+fn wrong_alarm(world: &World, plot: &Playback) -> Option<String> {
     let is_open = |topic: &str, node: &str| {
         let subject = (topic.into(), "web".into(), node.into());
         world.outside.last_words.get(&subject).is_some_and(|(is_open, _)| *is_open)
@@ -463,7 +463,7 @@ fn wrong_alarm(world: &World, plot: &Plot) -> Option<String> {
     Some(format!("the last mail about {} is wrong", wrong.name))
 }
 
-fn wrong_mark(world: &World, plot: &Plot, node: &Node) -> Option<&'static str> {
+fn wrong_mark(world: &World, plot: &Playback, node: &Node) -> Option<&'static str> {
     let is_broken = |node: &Node| !node.powered || node.health[0] != Health::Up;
     let is_good = |node: &Node| {
         is_heard(plot, node)
@@ -497,7 +497,7 @@ fn wrong_mark(world: &World, plot: &Plot, node: &Node) -> Option<&'static str> {
 }
 
 /// What still shows a fault.
-pub fn leftover(world: &mut World, plot: &Plot) -> Option<String> {
+pub fn leftover(world: &mut World, plot: &Playback) -> Option<String> {
     if !plot.chosen(world).iter().all(|&server| is_in(world, &world.nodes[server])) {
         return Some(format!("DNS has {:?}", world.records("web")));
     }

@@ -3,24 +3,31 @@
 //!
 //! The faults begin, stay as they are for over half an hour, and end. `judge.rs` goes by what the world knows.
 
+pub mod draw;
 mod judge;
+mod playback;
 mod plot;
 mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use picored::safety::ranking::backup::Backup;
 
 use crate::engine::load::Traffic;
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
+use crate::plot::{Plot, play_stored};
 use crate::stories::admission::mark_as_new;
 use crate::stories::failover::at_rest;
 use crate::stories::readme;
 use crate::{for_seeds, mins, sample, say, search, search_fixed, secs};
+use draw::{AFTERMATH, Drawn, FEATURES, Feature, pairs};
 use judge::Judge;
-use plot::{AFTERMATH, FEATURES, Feature, LISTED, Plot};
+use playback::Playback;
+use plot::LISTED;
+pub use plot::Mix;
 
 /// How many percentage points visitors may lose more than with plain round-robin.
 const EXCESS_MAX: f64 = 2.0;
@@ -31,7 +38,7 @@ const SEEDS_MIN: usize = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Period {
     Hour,
-    /// See [`Plot::busy_time`].
+    /// See [`Playback::busy_time`].
     Faults,
     AfterDatabase,
 }
@@ -45,13 +52,14 @@ struct Losses(Mutex<BTreeMap<(Period, Group), Vec<f64>>>);
 
 impl Losses {
     fn play(&self, seed: u64) {
-        let (world, features) = draw(seed);
+        let drawn = draw::mix(seed, None);
+        let features = &drawn.features;
         let groups = FEATURES.map(|feature| [feature; 2]).into_iter().chain(pairs());
         let groups = groups.filter(|group| group.iter().all(|one| features.contains(one)));
         let groups = Vec::from_iter(groups.map(Some).chain([None]));
 
-        let mut losses = play(world, &features);
-        losses.retain(|(period, _)| is_fair(&features) || *period == Period::Hour);
+        let mut losses = play_drawn(&drawn, seed);
+        losses.retain(|(period, _)| is_fair(features) || *period == Period::Hour);
 
         for (period, excess) in losses {
             for &group in &groups {
@@ -107,7 +115,7 @@ fn seeds_for_each_pair() -> Vec<u64> {
     let mut seeds = Vec::new();
 
     for seed in 1.. {
-        let (_, features) = draw(seed);
+        let features = draw::mix(seed, None).features;
         let counts = |pair: &[Feature; 2]| {
             pair.iter().all(|one| features.contains(one)) && is_fair(pair) == is_fair(&features)
         };
@@ -127,90 +135,36 @@ fn seeds_for_each_pair() -> Vec<u64> {
 
 #[test]
 fn mixes_with_standbys() {
-    search(pairs().len() as u64, play_with_standbys);
+    search_with(Feature::Standby);
 }
 
 #[test]
 fn mixes_with_a_wrong_check() {
-    search(pairs().len() as u64, play_with_a_wrong_check);
+    search_with(Feature::WrongCheck);
 }
 
 #[test]
 fn mixes_with_a_lost_address() {
-    search(pairs().len() as u64, play_with_a_lost_address);
+    search_with(Feature::LostAddress);
 }
 
 #[test]
 fn mixes_with_a_changing_address() {
-    search(pairs().len() as u64, play_with_a_changing_address);
+    search_with(Feature::ChangingAddress);
 }
 
 #[test]
 fn mixes_with_a_pool() {
-    search(pairs().len() as u64, play_with_a_pool);
+    search_with(Feature::Pool);
+}
+
+fn search_with(feature: Feature) {
+    search(pairs().len() as u64, |seed| _ = play_drawn(&draw::mix(seed, Some(feature)), seed));
 }
 
 #[test]
-fn seeds_that_once_failed_with_a_wrong_check_or_a_lost_address() {
-    [
-        28, 1_457_142, 1_506_727, 4_100_011, 7_259_677, 8_253_633, 12_196_153, 15_231_118, 16_543_872,
-        16_912_651, 17_271_853, 17_646_783, 20_056_178, 20_056_197, 20_056_213, 43_000_611, 61_000_067,
-        71_000_051, 71_000_080, 72_000_374,
-    ]
-    .into_iter()
-    .for_each(play_with_a_wrong_check);
-    [4_100_001, 4_100_011, 4_100_046, 7_259_680, 7_940_785, 9_402_613, 13_185_282, 20_056_098, 45_000_100]
-        .into_iter()
-        .for_each(play_with_a_lost_address);
-}
-
-#[test]
-fn seeds_that_once_failed_with_a_changing_address() {
-    [
-        3, 47, 53, 5_879_641, 5_879_685, 41_000_087, 41_000_143, 43_000_362, 43_000_452, 43_000_461,
-        44_000_117, 44_000_207, 44_000_363, 44_000_473, 44_000_671, 44_000_848, 46_000_106, 46_000_138,
-        47_000_301, 47_000_852, 48_000_089, 48_000_177, 48_000_400, 48_000_655, 48_000_873,
-    ]
-    .into_iter()
-    .for_each(play_with_a_changing_address);
-}
-
-#[test]
-fn seeds_that_once_failed_with_a_pool() {
-    [
-        41_000_035, 41_000_071, 41_000_171, 43_000_094, 43_000_098, 43_000_171, 43_000_173, 43_000_263,
-        44_000_202, 44_000_577, 44_000_818, 47_000_195, 48_000_298, 48_000_417,
-    ]
-    .into_iter()
-    .for_each(play_with_a_pool);
-}
-
-#[test]
-fn seeds_that_once_failed_with_standbys() {
-    [
-        33,
-        59,
-        83,
-        94,
-        103,
-        1181,
-        3_000_008,
-        3_000_033,
-        6_815_050,
-        7_121_840,
-        10_388_797,
-        10_949_146,
-        13_657_973,
-        37_750_082,
-        37_750_247,
-        37_750_249,
-        44_000_257,
-        46_000_082,
-        53_000_174,
-        232_638_023,
-    ]
-    .into_iter()
-    .for_each(play_with_standbys);
+fn stored_plots() {
+    play_stored("mixes", |plot, seed| play(plot, seed, None));
 }
 
 /// Each backup looks well until it gets the visitors. Two rounds and the 15 minutes between them are over after 40.
@@ -245,23 +199,15 @@ fn a_lasting_overload_does_not_keep_going_round_the_backups() {
 #[test]
 fn every_ninth_pair() {
     for_seeds(24, |seed| {
-        let (world, features) = draw(9 * seed + 10_000);
-        play(world, &features);
+        let seed = 9 * seed + 10_000;
+        play_drawn(&draw::mix(seed, None), seed);
     });
-}
-
-#[test]
-fn seeds_that_once_failed() {
-    for seed in [2, 175, 441, 525, 598, 697, 745, 847, 961, 1068, 1314, 1382, 1771, 10_180, 42_000_011] {
-        let (world, features) = draw(seed);
-        play(world, &features);
-    }
 }
 
 /// A little is lost after a short outage, because DNS has shrunk before the last server has noticed it.
 #[test]
 fn a_shared_outage_alone_costs_almost_nothing_afterwards() {
-    let losses = sample(12).flat_map(|seed| play(World::new(seed), &[Feature::Database]));
+    let losses = sample(12).flat_map(|seed| play_drawn(&draw::alone(seed, Feature::Database), seed));
     let losses = Vec::from_iter(
         losses.filter(|(period, _)| *period == Period::AfterDatabase).map(|(_, excess)| excess),
     );
@@ -375,69 +321,24 @@ fn mean(all: &[f64]) -> f64 {
     all.iter().sum::<f64>() / all.len() as f64
 }
 
-fn draw(seed: u64) -> (World, Vec<Feature>) {
-    let mut world = World::new(seed);
-    let mut features = pairs()[seed as usize % pairs().len()].to_vec();
-    features.push(FEATURES[world.rng.below(FEATURES.len())]);
-    (world, features)
-}
-
-fn play_with_standbys(seed: u64) {
-    let (world, mut features) = draw(seed);
-    features.push(Feature::Standby);
-    play(world, &features);
-}
-
-fn play_with_a_wrong_check(seed: u64) {
-    let (mut world, mut features) = draw(seed);
-    features.push(Feature::WrongCheck);
-    features.extend(world.rng.chance(0.25).then_some(Feature::Standby));
-    play(world, &features);
-}
-
-/// The judge knows only one server that is apart.
-fn play_with_a_lost_address(seed: u64) {
-    let (world, mut features) = draw(seed);
-    features.retain(|feature| *feature != Feature::Split);
-    features.push(Feature::LostAddress);
-    play(world, &features);
-}
-
-fn play_with_a_changing_address(seed: u64) {
-    let (mut world, mut features) = draw(seed);
-    features.push(Feature::ChangingAddress);
-    features.extend(world.rng.chance(0.25).then_some(Feature::Standby));
-    play(world, &features);
-}
-
-/// A pool's unlisted members cannot be standbys.
-fn play_with_a_pool(seed: u64) {
-    let (mut world, mut features) = draw(seed);
-    features.push(Feature::Pool);
-    features.extend(world.rng.chance(0.25).then_some(Feature::ChangingAddress));
-    play(world, &features);
-}
-
-fn pairs() -> Vec<[Feature; 2]> {
-    let all = FEATURES.into_iter().flat_map(|first| FEATURES.map(|second| [first, second]));
-    all.filter(|[first, second]| first < second).collect()
+fn play_drawn(drawn: &Drawn, seed: u64) -> Vec<(Period, f64)> {
+    drawn.plot.play_or_shrink(|plot| play(plot, seed, drawn.database_returns_at))
 }
 
 /// Returns how much more the visitors have lost than with plain round-robin.
-fn play(world: World, features: &[Feature]) -> Vec<(Period, f64)> {
-    let mut world = start(world, features);
-    let mut plot = Plot::draw(&mut world, features);
+fn play(written: &Plot<Mix>, seed: u64, database_returns_at: Option<Duration>) -> Vec<(Period, f64)> {
+    let mut world = start(&written.cluster, seed);
+    let mut plot = Playback::starting_now(&world, written);
     let periods = [
         (Period::Hour, Some(world.now..world.now + mins(59))),
         (Period::Faults, plot.busy_time()),
-        (Period::AfterDatabase, plot.database_returns_at.map(|at| at..at + AFTERMATH)),
+        (Period::AfterDatabase, database_returns_at.map(|at| world.now + at..world.now + at + AFTERMATH)),
     ];
-    let backlog = secs([1, 8, 30][world.rng.below(3)]);
-    let mut traffic = Traffic::new(&world, secs(60), backlog);
+    let mut traffic = Traffic::new(&world, secs(60), secs(written.cluster.backlog_secs));
     let mut judge = Judge::new(&world);
-    let mut writes = features.contains(&Feature::Standby).then(writes::Writes::default);
+    let mut writes = written.cluster.standbys.then(writes::Writes::default);
 
-    let mut run = |world: &mut World, plot: &mut Plot, time: std::time::Duration| {
+    let mut run = |world: &mut World, plot: &mut Playback, time: Duration| {
         for _ in 0..time.as_secs() {
             plot.advance(world);
             judge::note_new_voter(world, plot);
@@ -462,48 +363,39 @@ fn play(world: World, features: &[Feature]) -> Vec<(Period, f64)> {
     for minute in 1.. {
         run(&mut world, &mut plot, mins(1));
         let Some(rest) = judge::leftover(&mut world, &plot) else { break };
-        assert!(minute < 20, "{}", plot.blame(&world, &format!("the faults are over, but {rest}")));
+        assert!(minute < 20, "{}", world.blame(&format!("the faults are over, but {rest}")));
     }
     periods.into_iter().filter_map(|(period, time)| Some((period, traffic.excess(&time?)))).collect()
 }
 
-fn start(mut world: World, features: &[Feature]) -> World {
-    let is_pool = features.contains(&Feature::Pool);
-    let servers = [2, 3, 3, 4][world.rng.below(4)] + usize::from(is_pool);
-    let refuses = world.rng.chance(0.25);
-
+fn start(mix: &Mix, seed: u64) -> World {
     // The last server of a pool joins later.
-    let mut world = world.nodes(servers - usize::from(is_pool)).with(|settings| {
-        *settings = readme::settings(refuses);
-        settings.listed = is_pool.then_some(LISTED);
-        settings.hands_over = !refuses;
-        settings.reads_version = features.contains(&Feature::Version);
-        if features.contains(&Feature::Prefer) {
-            let prefer = (1..=servers).map(|number| format!("n{number}").into()).collect();
-            settings.backup = Some(Backup::new(servers - 1, prefer));
+    let mut world = World::new(seed).nodes(mix.servers - usize::from(mix.pool)).with(|settings| {
+        *settings = readme::settings(mix.refuse);
+        settings.listed = mix.pool.then_some(LISTED);
+        settings.hands_over = !mix.refuse;
+        settings.reads_version = mix.version;
+        if mix.backup {
+            let prefer = (1..=mix.servers).map(|number| format!("n{number}").into()).collect();
+            settings.backup = Some(Backup::new(mix.servers - 1, prefer));
         }
-        if features.contains(&Feature::Standby) {
+        if mix.standbys {
             settings.hands_over = true;
             settings.backup = crate::stories::standby::read_only("n1");
         }
     });
-    if features.contains(&Feature::ChangingAddress) {
-        give_one_a_host_name(&mut world);
+    if let Some(home) = &mix.home_line {
+        let name = world.nodes[home.server.0].name.clone();
+        let line = world.give_host_name(&name, false);
+        line.has_stranger = home.has_stranger;
+        line.has_hairpin = home.has_hairpin;
+        line.cache_time = secs(home.cache_secs);
     }
 
     let mut world = at_rest(world);
-    if is_pool {
+    if mix.pool {
         let new = world.add_node();
         mark_as_new(&mut world, &new);
     }
     world
-}
-
-fn give_one_a_host_name(world: &mut World) {
-    let name = world.nodes[world.rng.below(world.nodes.len())].name.clone();
-    let (has_stranger, has_hairpin) = (world.rng.chance(0.5), world.rng.chance(0.5));
-    let cache_time = secs([0, 60][world.rng.below(2)]);
-
-    let line = world.give_host_name(&name, false);
-    (line.has_stranger, line.has_hairpin, line.cache_time) = (has_stranger, has_hairpin, cache_time);
 }

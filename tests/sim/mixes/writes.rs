@@ -5,7 +5,7 @@ use std::time::Duration;
 use picored::time::Instant;
 
 use super::judge::is_in_maintenance;
-use super::plot::Plot;
+use super::playback::Playback;
 use crate::engine::node::{Health, Node};
 use crate::engine::world::World;
 use crate::judges::excuses::is_excused;
@@ -25,12 +25,12 @@ pub struct Writes {
 }
 
 impl Writes {
-    pub fn count(&mut self, world: &World, plot: &Plot) {
+    pub fn count(&mut self, world: &World, plot: &Playback) {
         let stored = Vec::from_iter(world.nodes.iter().map(|node| world.storing_for(node)));
         assert!(
             stored.iter().flatten().all(|server| *server == 0),
             "{}",
-            plot.blame(world, "a standby has stored a write")
+            world.blame("a standby has stored a write")
         );
 
         // A simulated hang never answers a check that is waiting. The last server's check waits for a minute.
@@ -48,15 +48,11 @@ impl Writes {
         } else if !self.may_refuse(world, plot) {
             self.refused += 1;
         }
-        assert!(
-            self.refused <= EXCESS_MAX,
-            "{}",
-            plot.blame(world, &format!("writes are refused: {stored:?}"))
-        );
+        assert!(self.refused <= EXCESS_MAX, "{}", world.blame(&format!("writes are refused: {stored:?}")));
     }
 
     /// The exceptions stand in `etc/docs/standby.md`.
-    fn may_refuse(&self, world: &World, plot: &Plot) -> bool {
+    fn may_refuse(&self, world: &World, plot: &Playback) -> bool {
         let primary = &world.nodes[0];
         let has_just_lost_text = primary.text_lost_at.is_some_and(|at| world.now < at + mins(1));
         let excuses = [

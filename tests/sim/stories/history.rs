@@ -12,7 +12,6 @@ use picored::history::archive::report::{Figures, UptimeReport};
 use serde_json::{Value, json};
 
 use crate::engine::disk::Memory;
-use crate::engine::faults::{self, Faults};
 use crate::engine::load::Traffic;
 use crate::engine::node::{Behaviour, Health, Input};
 use crate::engine::settings::Settings;
@@ -678,9 +677,8 @@ fn excess_secs(seed: u64, fault: Option<Health>, run_time: Duration) -> f64 {
 fn after_random_faults_all_tell_the_same() {
     for_seeds(24, |seed| {
         let mut world = new(seed, 2 + seed as usize % 5).settled();
-        let mut faults = Faults::draw_mendable(&mut world);
-        faults::play(&mut world, &mut faults, mins(12));
-        faults::stop_faults(&mut world);
+        let plot = swarm::draw::mendable(seed, world.nodes.len(), mins(12));
+        swarm::faults::play(&mut world, &plot);
         world.names().iter().for_each(|node| world.set_clock(node, 0));
         swarm::comes_to_rest(&mut world);
         world.run_for(hours(1));
