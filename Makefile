@@ -5,7 +5,7 @@ PREFIX ?= /usr/local
 SEEDS ?= 1000
 SECONDS ?= 60
 MINUTES ?= 60
-check test test-share test-rest test-long search picture quick handlers certificates systemd systems interop acceptance soak \
+check test test-share test-rest test-long yardstick search picture quick handlers certificates systemd systems interop acceptance soak \
 supervision arm rss: \
 	export RUSTC_WRAPPER ?= $(CURDIR)/scripts/dev/rustc-for-tests
 .DEFAULT_GOAL := all
@@ -132,6 +132,10 @@ test-long: ## upgrade sites behind Caddy, change an address ten times, follow a 
 	@scripts/dev/test --test servers --test sim -- \
 		--ignored caddy_loses_no_request nginx_follows_a_member_of_a_pool caddy_follows_a_member_of_a_pool a_pair_lives_through_ten_changes_with_nginx a_pair_lives_through_ten_changes_with_caddy a_month_costs_less_than_the_best_server_loses each_pair_of_features_is_judged many_copies_of_a_busy_site_leave_the_standbys_database_small
 
+yardstick: ## compare the losses in 1,000 simulated histories with those on record (UPDATE=1: record them)
+	@scripts/dev/setup build
+	@scripts/dev/test --test sim -- --ignored yardstick
+
 ##@ Search for faults
 
 sim: ## simulate many clusters under random faults (SEEDS=1000)
@@ -207,4 +211,4 @@ picture: ## take the manual's picture of the status page again
 	@scripts/dev/setup test
 	@cargo test --locked --test handlers picture:: -- --ignored
 
-.PHONY: all demo test test-share test-rest test-all test-long search picture quick handlers certificates systemd systems interop acceptance soak supervision arm check sim fuzz static dist rss hot churn scale bench failover visitors many pool providers install help
+.PHONY: all demo test test-share test-rest test-all test-long yardstick yardstick search picture quick handlers certificates systemd systems interop acceptance soak supervision arm check sim fuzz static dist rss hot churn scale bench failover visitors many pool providers install help

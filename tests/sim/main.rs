@@ -8,13 +8,14 @@
 mod behaviour;
 mod data;
 mod engine;
-mod judges;
 mod mixes;
 mod plot;
+mod promises;
 mod soak;
 mod splits;
 mod stories;
 mod swarm;
+mod yardstick;
 
 use std::io::Write as _;
 use std::ops::Range;
@@ -23,7 +24,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use judges::excuses::Tally;
+use promises::obstacles::Tally;
 
 pub const fn millis(n: u64) -> Duration {
     Duration::from_millis(n)
@@ -78,23 +79,25 @@ pub fn for_seeds(count: u64, story: impl Fn(u64) + Sync) {
     run_chosen_seeds(count, story);
 }
 
-/// Like [`for_seeds`], and prints what the judges have excused.
+/// Like [`for_seeds`], and prints which obstacles the judges have met.
 pub fn search(count: u64, story: impl Fn(u64) + Sync) {
-    say_excuses(&run_chosen_seeds(count, story));
+    say_obstacles(&run_chosen_seeds(count, story));
 }
 
 /// Like [`search`], with exactly these seeds and on all cores. The test `repeated_by` runs a single one of them.
-pub fn search_fixed(seeds: &[u64], repeated_by: &str, story: impl Fn(u64) + Sync) {
+pub fn search_fixed(seeds: &[u64], repeated_by: &str, story: impl Fn(u64) + Sync) -> Tally {
     say(&format!("sim {}: {} fixed seeds", test_name(), seeds.len()));
-    say_excuses(&run_seeds(seeds, repeated_by, true, story));
+    let tally = run_seeds(seeds, repeated_by, true, story);
+    say_obstacles(&tally);
+    tally
 }
 
 fn test_name() -> String {
     std::thread::current().name().unwrap_or("").to_string()
 }
 
-fn say_excuses(tally: &Tally) {
-    say(&format!("sim {}: the judges have excused\n{}", test_name(), tally.lines().join("\n")));
+fn say_obstacles(tally: &Tally) {
+    say(&format!("sim {}: the judges have met these obstacles\n{}", test_name(), tally.lines().join("\n")));
 }
 
 fn run_chosen_seeds(count: u64, story: impl Fn(u64) + Sync) -> Tally {

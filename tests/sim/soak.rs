@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use crate::engine::world::World;
-use crate::judges::mailbox;
-use crate::swarm::{QUIET_AFTER, QUIET_FOR, comes_to_rest, draw, faults, is_right};
+use crate::promises::{mailbox, rest};
+use crate::swarm::{comes_to_rest, draw, faults, is_right};
 use crate::{first_seed, hours, mins, number_from_environment, say};
 
 const FAULTS_FOR: Duration = mins(20);
@@ -18,11 +18,7 @@ fn cycle(world: &mut World, number: u64) {
     faults::play(world, &draw::mendable(10_000 * world.seed + number, world.nodes.len(), FAULTS_FOR));
     world.expect_within(mins(5), "all see all after the faults", World::all_see_all);
     comes_to_rest(world);
-    world.run_for(QUIET_AFTER);
-    let since = world.now;
-    world.run_for(QUIET_FOR);
-    let runs = world.outside.starts_since(since).count();
-    assert_eq!(runs, 0, "{}", world.blame("runs did not stop"));
+    rest::after_the_faults(world);
     assert!(is_right(world) && world.all_see_all(), "{}", world.full_picture());
     mailbox::judge(world);
     world.forget_history();

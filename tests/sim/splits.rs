@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use crate::engine::node::{Health, Node};
 use crate::engine::settings::Protocol;
 use crate::engine::world::{Down, World};
-use crate::judges::mailbox;
 use crate::plot::{Cluster, Plot, Server, Step, generator, play_stored, secs_below};
+use crate::promises::mailbox;
 use crate::stories::failover::at_rest;
 use crate::stories::readme;
 use crate::swarm::draw::one_of;
@@ -180,12 +180,12 @@ fn play(plot: &Plot<Splits>, seed: u64) {
     world.run_to(began + secs(plot.cluster.faults_secs));
 
     world.heal();
-    world.visitors.cut_off.clear();
+    world.cut_off.clear();
     world.names().iter().for_each(|name| world.set_health(name, "web", Health::Up));
     world.start_all();
     world.expect_within(mins(12), "all are published again", |world| is_right(world));
     world.run_for(mins(5));
-    mailbox::judge(&world);
+    mailbox::judge(&mut world);
 }
 
 fn apply(world: &mut World, step: &Step<Change>) {
@@ -198,7 +198,7 @@ fn apply(world: &mut World, step: &Step<Change>) {
             let side = Vec::from_iter(side.iter().copied().map(String::from));
             world.heal();
             world.partition(&Vec::from_iter(side.iter().map(String::as_str)));
-            world.visitors.cut_off = visitors_lose.iter().map(|server| server.0).collect();
+            world.cut_off = visitors_lose.iter().map(|server| server.0).collect();
         }
         Change::PowerCut => names.iter().for_each(|name| world.crash(name, Down::Machine)),
         Change::Start => {

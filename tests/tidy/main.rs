@@ -3,6 +3,7 @@
 //! and strings.
 
 mod circles;
+mod judges;
 mod ranking;
 mod sentences;
 mod tiers;

@@ -30,6 +30,8 @@ pub struct Data {
     /// The writes on a volume that is not mounted. It has either the whole database, or only the uploads.
     pub unmounted: BTreeSet<u32>,
     pub lacks_uploads: bool,
+    /// Set from a boot with older data or none, until the next copy or promotion.
+    pub is_damaged: bool,
     /// Set if a standby has mounted other data than it has copied. Its next copy then saves that.
     is_replaced: bool,
     /// Set once a save has writes that the primary lacks.
@@ -50,6 +52,7 @@ impl Data {
     pub fn unmount_database(&mut self) {
         self.unmounted.append(&mut self.writes);
         self.birth += 1;
+        self.is_damaged = true;
     }
 
     /// Takes the volume with the uploads away. Each fifth write is an upload.
@@ -66,6 +69,11 @@ impl Data {
         self.lacks_uploads = false;
     }
 
+    /// The term of the last copy that it has made or given.
+    pub fn newest_term(&self) -> u64 {
+        self.served.map_or(self.term, |served| served.term.max(self.term))
+    }
+
     /// Whether it is a primary's data, and no copy.
     pub fn is_original(&self) -> bool {
         self.served.is_some_and(|served| served.term > self.term)
@@ -78,6 +86,7 @@ impl Data {
     }
 
     fn note_served(&mut self, term: u64) {
+        self.is_damaged &= self.is_lost(term);
         self.served = Some(Served { term, birth: self.birth, count: self.writes.len() });
     }
 }
@@ -184,6 +193,7 @@ impl World {
             (data.writes, data.term, data.source_birth) = (dump, term, birth);
         }
 
+        self.nodes[index].data.is_damaged = false;
         let place = if self.nodes[index].data.has_lost_writes { Some("read LOST-WRITES.txt") } else { None };
         self.step_on(index, CopyStep::LostWrites { place })?;
         if is_held {

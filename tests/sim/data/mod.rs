@@ -87,6 +87,7 @@ impl World {
     fn restore(&mut self, name: &str, snapshot: &Snapshot) {
         let node = self.node_mut(name);
         node.data = snapshot.data.clone();
+        node.data.is_damaged = true;
         node.disk.keep_only(&snapshot.state);
         self.start_with(name, Memory::Older);
     }

@@ -1,22 +1,26 @@
 //! Simulates handler processes. They can outlive picored, and they need the network to update DNS.
 
+use std::net::IpAddr;
+
 use picored::check::attempt::Exit;
 use picored::delivery::{Run, RunId, Signal};
 
 use crate::engine::event_loop::{Entry, What};
+use crate::engine::invariants;
 use crate::engine::net::INTERNET;
 use crate::engine::node::{Behaviour, Input, Running};
+use crate::engine::outside::Write;
 use crate::engine::told::Told;
 use crate::engine::world::World;
-use crate::judges::invariants;
-use crate::judges::mailbox::{self, Mail};
-use crate::judges::rules;
+use crate::promises::mailbox::{self, Mail};
+use crate::promises::{self, no_harm};
 use crate::{millis, secs};
 
 impl World {
     pub fn start_run(&mut self, index: usize, id: RunId, run: &Run) {
         let told = Told::read(run);
         invariants::check_run(self, index, &told);
+        no_harm::judge_start(self, &self.nodes[index], &told);
         let (now, life) = (self.now, self.nodes[index].life);
         let node = &mut self.nodes[index];
         let behaviour = match node.cannot_fork || node.failing == Some(&told.handler) {
@@ -33,7 +37,6 @@ impl World {
             node.door.handle_run(now, run, behaviour);
         } else {
             self.outside.started(now, &name, &told);
-            self.to_judge.push((index, told));
         }
         let (from, to, code) = match behaviour {
             Behaviour::Succeed => (50, 1_500, 0),
@@ -97,10 +100,7 @@ impl World {
                 (Some((addr, state)), _) => self.outside.call(&name, *addr, state),
                 (None, true) if is_local => self.outside.write_own(&name, told),
                 (None, true) => {
-                    let app = self.settings.apps.iter().position(|app| *app == told.app);
-                    self.visitors.written(app.expect("the app is known"), &told.addrs);
-                    self.outside.write(self.now, &name, told);
-                    rules::note_write(self, told);
+                    self.write_dns(index, running);
                 }
                 (None, false) if told.mode == "event" => {
                     mailbox::deliver(self, Mail { at: self.now, by: name, told: told.clone() });
@@ -112,6 +112,20 @@ impl World {
             Exit::Code(0) if !(sends && hears) => Exit::Code(1),
             exit => exit,
         }
+    }
+
+    fn write_dns(&mut self, index: usize, Running { told, began, .. }: &Running) {
+        let mut addrs = told.addrs.clone();
+        addrs.sort_unstable();
+        let by = self.nodes[index].name.clone();
+        let write = Write { at: self.now, began: *began, by, app: told.app.clone(), lc: told.lc, addrs };
+        promises::judge_write(self, &write);
+
+        let is_back =
+            |addr: &IpAddr| self.nodes.iter().any(|node| node.is_running() && node.publishes(*addr));
+        self.forgotten.retain(|addr| !(told.add.contains(addr) && is_back(addr)));
+        self.outside.records.insert(write.app.clone(), write.addrs.clone());
+        self.outside.writes.push(write);
     }
 
     fn is_for_all(&self, handler: &str) -> bool {

@@ -7,22 +7,19 @@ use std::net::{IpAddr, SocketAddr};
 use picored::agent::{Action, AttemptId, UpkeepJob};
 use picored::check::attempt::{Exit, Outcome};
 use picored::delivery::RunId;
-use picored::limits::LATE;
 use picored::membership;
 use picored::membership::SendError;
 use picored::time::Instant;
 
+use crate::engine::invariants;
 use crate::engine::net::Segment;
 use crate::engine::node::{Input, SOCKET_BUFFER};
 use crate::engine::settings::host_of;
 use crate::engine::world::World;
-use crate::judges::doors;
-use crate::judges::invariants;
-use crate::judges::rules;
-use crate::judges::visitors;
+use crate::promises;
 use crate::{millis, secs};
 
-/// A probe of a public address counts as failed if it is aborted after at least this time.
+/// How long a probe of a public address waits.
 pub const TRY_TIMEOUT: std::time::Duration = secs(5);
 
 /// A scheduled event.
@@ -125,10 +122,10 @@ impl World {
             self.inspect_at = self.now + self.inspect_every;
             invariants::inspect(self);
         }
-        if self.now >= self.visitors.next_look {
-            doors::look(self);
-            rules::look(self);
-            visitors::look(self);
+        if self.now >= self.watch.next_look {
+            self.note_misbehaviour();
+            self.end_orders();
+            promises::look(self);
         }
         true
     }
@@ -182,7 +179,7 @@ impl World {
             What::Exit { node, life, id, exit } => self.child_ends(node, life, id, exit),
             What::LineBack { node } => {
                 self.disturb();
-                self.net.offline.remove(&node);
+                self.net.set_offline(node, false);
             }
             What::Start { node } => {
                 if !self.nodes[node].is_running() && self.nodes[node].powered {
@@ -215,10 +212,6 @@ impl World {
         node.suspended = false;
         let (waiting, wake) = (std::mem::take(&mut node.inbox), node.wake);
         self.arm(index, wake);
-        match wake.is_some_and(|wake| self.now.since(wake) > LATE) {
-            true => self.nodes[index].shadow.slept(self.now),
-            false => self.nodes[index].shadow.dozed(self.now),
-        }
         self.resume_children(index);
         for input in waiting {
             self.handle(index, input);
@@ -235,9 +228,7 @@ impl World {
             Input::Packet { from, mut bytes } => agent.handle_packet(now, from, &mut bytes),
             Input::Resolved { id, addresses } => agent.handle_resolved(now, id, &addresses, "no such host"),
             Input::Attempt { id, outcome } => {
-                if self.end_attempt(index, id, Some(&outcome)).is_some()
-                    && let Some(agent) = &mut self.nodes[index].agent
-                {
+                if node.attempts.remove(&id).is_some() {
                     agent.handle_attempt(now, id, outcome);
                 }
             }
@@ -277,7 +268,7 @@ impl World {
         let now = self.now;
         let Some(mut agent) = self.nodes[index].agent.take() else { return };
         let mut buffer = std::mem::take(&mut self.buffer);
-        let (mut actions, notes_before) = (0, self.nodes[index].notes.len());
+        let mut actions = 0;
         while let Some(addr) = agent.poll_listener(now) {
             agent.handle_listener(now, addr, self.nodes[index].listens(addr));
         }
@@ -315,19 +306,12 @@ impl World {
         let node = &mut self.nodes[index];
         if node.exited.is_none() {
             node.agent = Some(agent);
-            if node.notes[notes_before..].iter().any(|note| note.event == "node-joined") {
-                invariants::inspect_after_join(self, index);
-            }
-            for (index, told) in std::mem::take(&mut self.to_judge) {
-                rules::judge(self, index, &told);
-            }
             return;
         }
         let (life, restarting) = (node.life, node.restarting);
         node.clear();
         node.restarting = false;
         self.drop_streams(index, life);
-        self.to_judge.retain(|(node, _)| *node != index);
         if restarting {
             self.push(now + millis(50), What::Start { node: index });
         }
@@ -374,11 +358,7 @@ impl World {
                         let outcome = Outcome::Fail("killed by signal 15".into());
                         self.later(index, 5, 50, Input::Attempt { id, outcome });
                     }
-                    // A probe that was aborted early proves nothing.
-                    Some(attempt) if self.now.since(attempt.began) < TRY_TIMEOUT => {
-                        self.nodes[index].attempts.remove(&id);
-                    }
-                    _ => drop(self.end_attempt(index, id, None)),
+                    _ => _ = self.nodes[index].attempts.remove(&id),
                 }
             }
             Action::AttemptKill { id } => {

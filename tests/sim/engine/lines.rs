@@ -75,7 +75,7 @@ impl World {
     pub fn change_line(&mut self, name: &str, outage: Duration, lag: Duration) -> IpAddr {
         self.disturb();
         let (index, back_at) = (self.index(name), self.now + outage);
-        self.net.offline.insert(index);
+        self.net.set_offline(index, true);
         self.push(back_at, What::LineBack { node: index });
 
         let node = &mut self.nodes[index];

@@ -1,7 +1,7 @@
 //! Visitors of the first app, their DNS caches, and servers of limited capacity.
 //!
-//! The same visitors also go to a second set of servers behind plain round-robin, which have the same faults. Requests
-//! are a fluid, measured in seconds of one server's work.
+//! The same visitors also go to two more sets of servers with the same faults: one behind plain round-robin, and one behind an
+//! ideal watcher. Requests are a fluid, measured in seconds of one server's work.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -17,6 +17,11 @@ use crate::{mins, secs};
 /// How long it may take to find that a server fails a share of its requests, or that it has stopped failing.
 pub const PROOF_TIME: Duration = mins(11);
 
+/// An answer that takes longer is slow.
+const SLOW: Duration = secs(4);
+/// How soon the ideal watcher changes DNS.
+const IDEAL_DELAY: Duration = secs(10);
+
 pub struct Traffic {
     /// A server answers 502 when this much work is waiting. Visitors wait that long.
     backlog: Duration,
@@ -25,13 +30,25 @@ pub struct Traffic {
     /// The servers that plain round-robin has.
     pub plain: Vec<usize>,
     plain_queues: Vec<Queue>,
+    /// The server that the operator has taken out.
+    pub in_turn: Option<usize>,
+    /// Like `caches`, followed by the answers that the ideal watcher is about to give.
+    ideal_answers: VecDeque<Vec<usize>>,
+    ideal_queues: Vec<Queue>,
     /// With this, visitors arrive at random, so the queues of equal servers differ.
     pub chance: Option<Rng>,
-    requests: f64,
-    lost: f64,
-    plain_lost: f64,
+    pub losses: Losses,
     /// For each second: its requests, and how many more were lost than with plain round-robin.
     seconds: Vec<(Instant, f64, f64)>,
+}
+
+/// All requests, and those that were lost with each way to run DNS.
+#[derive(Clone, Copy, Default)]
+pub struct Losses {
+    pub requests: f64,
+    pub picored: f64,
+    pub plain: f64,
+    pub ideal: f64,
 }
 
 /// The requests that wait at one server. Its checks wait with them.
@@ -51,11 +68,12 @@ impl Traffic {
             backlog,
             caches,
             plain,
+            in_turn: None,
+            ideal_answers: vec![published(world); (ttl + IDEAL_DELAY).as_secs() as usize].into(),
+            ideal_queues: plain_queues.clone(),
             plain_queues,
             chance: None,
-            requests: 0.0,
-            lost: 0.0,
-            plain_lost: 0.0,
+            losses: Losses::default(),
             seconds: Vec::new(),
         }
     }
@@ -63,26 +81,25 @@ impl Traffic {
     /// `load` is the share of the capacity of all servers, dead ones too.
     pub fn run(&mut self, world: &mut World, load: f64, time: Duration) {
         for _ in 0..time.as_secs() {
-            let (requests, before) = (load * world.nodes.len() as f64, self.lost - self.plain_lost);
+            let (requests, before) =
+                (load * world.nodes.len() as f64, self.losses.picored - self.losses.plain);
             self.visit(world, requests);
-            self.seconds.push((world.now, requests, self.lost - self.plain_lost - before));
+            self.seconds.push((world.now, requests, self.losses.picored - self.losses.plain - before));
             note_impaired(world);
             world.run_for(secs(1));
         }
     }
 
     pub fn forget_losses(&mut self) {
-        self.requests = 0.0;
-        self.lost = 0.0;
-        self.plain_lost = 0.0;
+        self.losses = Losses::default();
     }
 
     pub fn lost_percent(&self) -> f64 {
-        100.0 * self.lost / self.requests
+        100.0 * self.losses.picored / self.losses.requests
     }
 
     pub fn plain_lost_percent(&self) -> f64 {
-        100.0 * self.plain_lost / self.requests
+        100.0 * self.losses.plain / self.losses.requests
     }
 
     /// How many percentage points more were lost in this time than with plain round-robin.
@@ -118,15 +135,56 @@ impl Traffic {
             is_port_closed(&world.nodes[index])
         });
 
-        self.requests += requests;
-        self.lost += requests;
-        self.plain_lost += requests;
+        self.ideal_answers.pop_front();
+        self.ideal_answers.push_back(self.ideal_answer(world, requests));
+        let mut ideal_arrivals = vec![0.0; world.nodes.len()];
+        for answer in self.ideal_answers.range(..self.caches.len()) {
+            let share = requests / self.caches.len() as f64;
+            spread(share, answer, &weights, &mut ideal_arrivals, |index| is_port_closed(&world.nodes[index]));
+        }
+
+        self.losses.requests += requests;
+        self.losses.ideal += requests;
+        self.losses.picored += requests;
+        self.losses.plain += requests;
         for (index, node) in world.nodes.iter_mut().enumerate() {
-            let is_reached = node.powered && !world.visitors.cut_off.contains(&index);
+            let is_reached = node.powered && !world.cut_off.contains(&index);
             let success =
                 if is_reached && node.health[0] == Health::Up { 1.0 - node.failure_share } else { 0.0 };
-            self.lost -= success * node.queue.admit(arrivals[index], self.backlog);
-            self.plain_lost -= success * self.plain_queues[index].admit(plain_arrivals[index], self.backlog);
+            self.losses.picored -= success * node.queue.admit(arrivals[index], self.backlog);
+            self.losses.plain -=
+                success * self.plain_queues[index].admit(plain_arrivals[index], self.backlog);
+            self.losses.ideal -=
+                success * self.ideal_queues[index].admit(ideal_arrivals[index], self.backlog);
+        }
+    }
+
+    /// The servers that fail no request, and as many of the next best as the load needs. DNS stays as it is if none works.
+    fn ideal_answer(&self, world: &World, requests: f64) -> Vec<usize> {
+        let works = |node: &&Node| {
+            node.serves(0) && !world.cut_off.contains(&node.index) && self.in_turn != Some(node.index)
+        };
+        let mut best = Vec::from_iter(world.nodes.iter().filter(works));
+        best.sort_by(|a, b| a.failure_share.total_cmp(&b.failure_share));
+
+        let sound = best.iter().filter(|node| node.failure_share == 0.0).count();
+        let places = world.settings.backup.as_ref().map_or(usize::MAX, |backup| backup.publish_max);
+        best.truncate(sound.max(requests.ceil() as usize).min(places));
+        if best.is_empty() {
+            return self.ideal_answers.back().cloned().unwrap_or_default();
+        }
+        best.into_iter().map(|node| node.index).collect()
+    }
+}
+
+impl World {
+    /// Notes the faults that can put an app under strain, and forgets old impairments.
+    pub fn note_misbehaviour(&mut self) {
+        for node in &mut self.nodes {
+            if matches!(node.health.first(), Some(Health::Wrong | Health::Hang)) {
+                node.misbehaved_at = Some(self.now);
+            }
+            node.impaired_until.take_if(|until| *until <= self.now);
         }
     }
 }
@@ -157,13 +215,12 @@ fn note_impaired(world: &mut World) {
         // Only answers can show that it has stopped failing.
         let gives_no_proof = is_untested || !node.is_running() || node.health[0] == Health::Hang;
         // A backup that fails during an overload counts as strained, whatever the cause.
-        let failed_at = node.misbehaved_at.get(&0).copied().max(node.text_lost_at);
+        let failed_at = node.misbehaved_at.max(node.text_lost_at);
         let fails = failed_at.is_some_and(|at| now.since(at) < secs(30));
         let seems_strained = is_untested && is_overloaded && fails;
         if node.is_impaired() || seems_strained || (node.was_impaired() && gives_no_proof) {
             node.impaired_until = Some(now + PROOF_TIME);
         }
-        node.impaired_until.take_if(|until| *until <= now);
     }
 }
 
@@ -202,17 +259,24 @@ impl Node {
         1.0 - (1.0 - self.failure_share) * (1.0 - self.queue.overflow)
     }
 
+    /// A late answer impairs it, like any other slowness.
+    pub fn note_answer(&mut self, now: Instant, took: Duration) {
+        if took > SLOW {
+            self.impaired_until = Some(now + PROOF_TIME);
+        }
+    }
+
     pub fn was_impaired(&self) -> bool {
         self.impaired_until.is_some()
     }
 
     /// Its checks wait for an answer this late only now and then, because that would delay its return from a hang.
     pub fn may_seem_to_hang(&self, now: Instant) -> bool {
-        let has_hung = self.misbehaved_at.get(&0).is_some_and(|at| now.since(*at) < PROOF_TIME);
+        let has_hung = self.misbehaved_at.is_some_and(|at| now.since(at) < PROOF_TIME);
         has_hung && self.slowness + self.queue.wait > secs(10)
     }
 
     pub fn is_impaired(&self) -> bool {
-        self.failing_share() > 0.0 || self.slowness + self.queue.wait > secs(4)
+        self.failing_share() > 0.0 || self.slowness + self.queue.wait > SLOW
     }
 }

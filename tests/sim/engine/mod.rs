@@ -3,11 +3,13 @@
 pub mod children;
 pub mod disk;
 pub mod event_loop;
+pub mod invariants;
 pub mod lines;
 pub mod load;
 pub mod net;
 pub mod node;
 pub mod observe;
+pub mod orders;
 pub mod outside;
 pub mod person;
 pub mod public;

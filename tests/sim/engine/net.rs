@@ -89,7 +89,9 @@ pub struct Net {
     /// Connections from the first to the apps of the second are dropped.
     pub firewalls: BTreeSet<(usize, usize)>,
     /// These nodes' lines are down. [`Net::heal`] does not end that.
-    pub offline: BTreeSet<usize>,
+    offline: BTreeSet<usize>,
+    /// Counts the changes of the cuts, the blocks and the lines.
+    pub changes: u64,
     /// All UDP is lost, but TCP works.
     pub drops_datagrams: bool,
     /// A node, and the share of its datagrams that is lost in each direction.
@@ -113,6 +115,7 @@ impl Net {
             blocked: BTreeSet::new(),
             firewalls: BTreeSet::new(),
             offline: BTreeSet::new(),
+            changes: 0,
             drops_datagrams: false,
             lossy_node: None,
             without_streams: None,
@@ -126,21 +129,30 @@ impl Net {
     }
 
     pub fn cut_one_way(&mut self, from: usize, to: usize) {
+        self.changes += 1;
         self.cuts.insert((from, to));
     }
 
     pub fn heal_one_way(&mut self, from: usize, to: usize) {
+        self.changes += 1;
         self.cuts.remove(&(from, to));
     }
 
     pub fn heal(&mut self) {
+        self.changes += 1;
         self.cuts.clear();
         self.blocked.clear();
         self.firewalls.clear();
     }
 
     pub fn block_gossip(&mut self, from: usize, to: usize) {
+        self.changes += 1;
         self.blocked.insert((from, to));
+    }
+
+    pub fn set_offline(&mut self, node: usize, is_offline: bool) {
+        self.changes += 1;
+        _ = if is_offline { self.offline.insert(node) } else { self.offline.remove(&node) };
     }
 
     /// Whether all traffic is dropped.

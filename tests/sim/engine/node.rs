@@ -1,6 +1,6 @@
 //! One simulated server: its agent, its scripted apps and handlers, and its faults.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -16,11 +16,9 @@ use crate::engine::disk::{Disk, Memory};
 use crate::engine::event_loop::Entry;
 use crate::engine::lines::Line;
 use crate::engine::load::Queue;
-use crate::engine::observe::Seen;
 use crate::engine::settings::{Settings, first_address, second_address};
 use crate::engine::told::Told;
-use crate::judges::doors::Door;
-use crate::judges::electorate::{Changes, Shadow};
+use crate::promises::doors::Door;
 use crate::secs;
 
 /// How an application answers its check.
@@ -126,30 +124,6 @@ pub struct Underway {
     pub hangs_in: Option<usize>,
 }
 
-/// The last finished probe of a public address.
-#[derive(Clone, Copy, Debug)]
-pub struct Tried {
-    pub began: Instant,
-    pub ended: Instant,
-    pub answered: bool,
-    /// The port was open, but the request got a 5xx status, or timed out over HTTPS.
-    pub is_error: bool,
-    /// When a probe last succeeded.
-    pub answered_at: Option<Instant>,
-    /// Failures in a row.
-    pub failures: u32,
-}
-
-impl Tried {
-    /// Probes overlap, and an answer is newer than the failure of a probe that began before it.
-    pub fn may_serve(&self) -> bool {
-        self.answered_at >= Some(self.began)
-    }
-}
-
-/// How many recent log lines an inspection searches.
-const LATELY: usize = 200;
-
 /// Datagrams that a socket holds for a process that does not read (212,992 bytes on Linux, small ones
 /// cost about 800 each).
 pub const SOCKET_BUFFER: usize = 256;
@@ -199,8 +173,8 @@ pub struct Node {
     /// It has reached its limit of processes, so checks and handlers cannot be started.
     pub cannot_fork: bool,
     pub door: Door,
-    /// When each app last hung or gave errors.
-    pub misbehaved_at: BTreeMap<usize, Instant>,
+    /// When its first app last hung or gave errors.
+    pub misbehaved_at: Option<Instant>,
     /// Until then, its checks may remember that it has failed some requests or was slow.
     pub impaired_until: Option<Instant>,
     pub marks: crate::stories::hand_over::Marks,
@@ -214,8 +188,6 @@ pub struct Node {
     pub lacks_relay: bool,
     /// The set-up has marked it for the admission rule.
     pub is_new: bool,
-    /// When its own `settings` were last changed.
-    pub edited_at: Instant,
     /// The share of requests that its healthy apps answer with 502.
     pub failure_share: f64,
     /// How long they take for an answer, without any load.
@@ -224,8 +196,6 @@ pub struct Node {
     pub always_accepts: bool,
     /// The content of the apps' version file.
     pub site_version: &'static str,
-    /// The content that its picored has last read there, and since when.
-    pub read_version: (&'static str, Instant),
     pub queue: Queue,
     /// It never comes back.
     pub gone_for_good: bool,
@@ -243,8 +213,6 @@ pub struct Node {
     pub woken: (Instant, u32),
     pub minute: Minute,
     pub attempts: BTreeMap<AttemptId, Underway>,
-    /// The probes of the current process.
-    pub tried: BTreeMap<SocketAddr, Tried>,
     pub runs: BTreeMap<RunId, Running>,
     /// Handlers that outlived their picored process.
     pub orphans: BTreeMap<(u32, RunId), Running>,
@@ -290,8 +258,6 @@ pub struct Node {
     pub run_interrupted_at: Option<Instant>,
     /// Every address that it ever had.
     pub addresses: Vec<IpAddr>,
-    /// The model of its voters.
-    pub shadow: Shadow,
 }
 
 /// Counters that are reset every minute.
@@ -335,7 +301,7 @@ impl Node {
             text_lost_at: None,
             sends_from: None,
             cannot_fork: false,
-            misbehaved_at: BTreeMap::new(),
+            misbehaved_at: None,
             impaired_until: None,
             has_broken_line: false,
             data: Default::default(),
@@ -345,12 +311,10 @@ impl Node {
             lacks_relay: false,
             is_new: false,
             marks: Default::default(),
-            edited_at: Instant::ZERO,
             failure_share: 0.0,
             slowness: Duration::ZERO,
             always_accepts: false,
             site_version: "one",
-            read_version: ("one", Instant::ZERO),
             queue: Queue::default(),
             door: Door::default(),
             gone_for_good: false,
@@ -363,7 +327,6 @@ impl Node {
             woken: (Instant::ZERO, 0),
             minute: Minute::default(),
             attempts: BTreeMap::new(),
-            tried: BTreeMap::new(),
             runs: BTreeMap::new(),
             orphans: BTreeMap::new(),
             health: Vec::new(),
@@ -390,7 +353,6 @@ impl Node {
             failed_runs: None,
             run_interrupted_at: None,
             addresses: vec![first_address(index).ip()],
-            shadow: Shadow::default(),
         }
     }
 
@@ -426,11 +388,6 @@ impl Node {
         self.health.resize(settings.apps.len(), Health::Up);
         let saved = self.disk.read(memory);
         let is_intact = memory == Memory::Kept && !self.disk.failed;
-        let named = settings.expected_by(self.index, self.advertised(), names);
-        let changes = self.changes();
-        self.shadow.ended(&changes);
-        self.shadow.is_pool = settings.listed.is_some();
-        self.shadow.start(now, &self.name, named, saved.is_some(), is_intact);
         self.forgot_all |= saved.is_none() && self.life > 0;
         self.restored |= !is_intact;
         if memory != Memory::Kept || self.disk.is_stale || (saved.is_none() && self.life > 0) {
@@ -455,7 +412,6 @@ impl Node {
         self.minute = Minute { began: now, ..Minute::default() };
         self.incarnation = 0;
         self.known.clear();
-        self.tried.clear();
     }
 
     /// Ends the process. Its running handlers continue.
@@ -527,23 +483,9 @@ impl Node {
         self.notes.iter().rev().find(|note| note.event == event && note.node == node).map(|note| note.at)
     }
 
-    /// Passes the node's view to the model of its voters. `gone` are the nodes that have left.
-    pub fn sample_electorate(&mut self, now: Instant, view: &[Seen], gone: BTreeSet<String>) {
-        let has_none = self.disk.text().is_some_and(|text| text.contains(r#""voters":null"#));
-        let changes = self.changes();
-        self.shadow.gone = gone;
-        self.shadow.sample(now, view, &changes, has_none);
-    }
-
-    /// Returns the membership changes that it logged recently.
-    pub fn changes(&self) -> Changes {
-        let is_change =
-            |event: &str| ["node-joined", "node-suspect", "node-failed", "node-left"].contains(&event);
-        let left = self.notes.iter().rev().take(LATELY).filter(|note| note.event == "node-left");
-        Changes {
-            last: self.notes.iter().rev().find(|note| is_change(&note.event)).map(|note| note.at),
-            left: left.map(|note| (note.at, note.node.clone())).collect(),
-        }
+    /// Whether its log has the beginning of a maintenance or a turn, but not the end.
+    pub fn is_logged_as_withdrawn(&self) -> bool {
+        self.last_noted("maint", &self.name) > self.last_noted("maint-over", &self.name)
     }
 
     /// `picored sync` lapses after ten minutes.

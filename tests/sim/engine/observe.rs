@@ -1,6 +1,5 @@
 //! Observes the cluster: each node's members, the DNS records, and the conditions that scenarios wait for.
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use picored::membership::State;
@@ -54,17 +53,13 @@ impl Seen {
     }
 }
 
-/// Returns the names of the matching members.
-pub fn names_of(view: &[Seen], fits: impl Fn(&Seen) -> bool) -> BTreeSet<String> {
-    view.iter().filter(|seen| fits(seen)).map(|seen| seen.name.clone()).collect()
-}
-
 impl World {
     /// A request to a running, unfrozen node's control socket; the answer may come later.
     pub fn say(&mut self, index: usize, request: &str) -> u32 {
         let now = self.now;
         let client = (self.sequence % u64::from(u32::MAX)) as u32;
         self.sequence += 1;
+        self.note_order(index, request);
         let agent = self.nodes[index].agent.as_mut().expect("only a running node is asked");
         agent.handle_request(now, client, request.as_bytes());
         self.drain(index);
@@ -123,11 +118,6 @@ impl World {
         let waiting = self.ask(index, r#"{"cmd":"status"}"#)["waiting"].is_string();
         let waits = self.nodes[index].agent.as_ref().is_some_and(|agent| agent.waits());
         assert_eq!(waiting, waits, "{}", self.blame(&format!("{} waits?", self.nodes[index].name)));
-    }
-
-    /// Returns the nodes whose last process left the cluster.
-    pub fn have_left(&self) -> BTreeSet<String> {
-        self.nodes.iter().filter(|node| node.has_left).map(|node| node.name.clone()).collect()
     }
 
     /// Returns how `who` sees `whom`, or `None` if `who` does not know it or is not running.

@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use picored::delivery::Record;
 use picored::time::Instant;
 
 use crate::engine::told::Told;
-use crate::judges::mailbox::{Mail, Subject};
+use crate::promises::mailbox::{Mail, Subject};
 
 /// A run that was started somewhere.
 #[derive(Clone, Debug)]
@@ -15,14 +14,14 @@ pub struct Start {
     pub at: Instant,
     pub by: String,
     pub told: Told,
-    /// The record of its job just after the start. It shows which earlier runs its node knew of.
-    pub record: Record,
 }
 
 /// A change of the records: a `sync` run that did its work.
 #[derive(Clone, Debug)]
 pub struct Write {
     pub at: Instant,
+    /// When its run began.
+    pub began: Instant,
     pub by: String,
     pub app: String,
     pub lc: u32,
@@ -53,15 +52,7 @@ pub struct Outside {
 
 impl Outside {
     pub fn started(&mut self, at: Instant, by: &str, told: &Told) {
-        self.starts.push(Start { at, by: by.to_string(), told: told.clone(), record: Record::default() });
-    }
-
-    /// Applies a `sync` run with `where: one`.
-    pub fn write(&mut self, at: Instant, by: &str, told: &Told) {
-        let mut addrs = told.addrs.clone();
-        addrs.sort_unstable();
-        self.records.insert(told.app.clone(), addrs.clone());
-        self.writes.push(Write { at, by: by.to_string(), app: told.app.clone(), lc: told.lc, addrs });
+        self.starts.push(Start { at, by: by.to_string(), told: told.clone() });
     }
 
     /// Applies a `sync` run with `where: all`.
@@ -94,6 +85,11 @@ impl Outside {
     /// The addresses of `app`, sorted; empty also before anything was written.
     pub fn records(&self, app: &str) -> &[IpAddr] {
         self.records.get(app).map_or(&[], Vec::as_slice)
+    }
+
+    /// How often the records of the only app have changed after `since`.
+    pub fn changes_since(&self, since: Instant) -> usize {
+        self.writes.windows(2).filter(|two| two[1].at > since && two[0].addrs != two[1].addrs).count()
     }
 
     /// Who wrote the records of `app` last.

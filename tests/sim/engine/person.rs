@@ -25,7 +25,6 @@ impl World {
         let to = if on { "on" } else { "off" };
         let about = if by == node { Value::Null } else { json!(node) };
         let entry = (node.to_string(), app.to_string(), by.to_string());
-        self.ever_withdrawn.extend(on.then(|| (node.to_string(), app.to_string())));
         match on {
             true => self.maint.insert(entry),
             false => self.maint.remove(&entry),
@@ -38,7 +37,6 @@ impl World {
         let known = self.node(whom).addresses.clone();
         self.forgotten.extend(known);
         for index in 0..self.nodes.len() {
-            self.nodes[index].shadow.forget(whom);
             self.nodes[index].known.remove(whom);
             if self.nodes[index].is_awake() && self.nodes[index].name != whom {
                 self.command(index, &json!({"cmd": "forget", "node": whom}));

@@ -12,15 +12,13 @@ use picored::time::Instant;
 
 use crate::engine::event_loop::What;
 use crate::engine::net::INTERNET;
-use crate::engine::node::{Health, Input, Tried, Underway};
-use crate::engine::settings::{APP_PORT, Protocol, witness_at};
+use crate::engine::node::{Health, Input, Underway};
+use crate::engine::settings::{APP_PORT, witness_at};
 use crate::engine::world::World;
 use crate::{millis, secs};
 
 /// After this many lost SYNs every probe has timed out.
 const SYN_LOSSES_MAX: u32 = 3;
-/// An observer takes its report back when it has had answers for `hold_up`, and its next probe may be 20 s away.
-const REPORT_OUTLASTS_ANSWER: Duration = secs(45);
 
 impl World {
     pub fn start_attempt(&mut self, index: usize, id: AttemptId, target: &Target) {
@@ -35,11 +33,7 @@ impl World {
             return self.later(index, 1, 21, Input::Attempt { id, outcome });
         }
         if self.settings.reads_version && *target == crate::stories::copies::version_file() {
-            let node = &mut self.nodes[index];
-            if node.read_version.0 != node.site_version {
-                node.read_version = (node.site_version, self.now);
-            }
-            let outcome = crate::stories::copies::read(node.site_version);
+            let outcome = crate::stories::copies::read(self.nodes[index].site_version);
             return self.later(index, 1, 21, Input::Attempt { id, outcome });
         }
         if let Some(addr) = public {
@@ -65,6 +59,8 @@ impl World {
         let attempts = self.nodes[index].attempts.iter();
         let waiting = attempts.filter(|(_, attempt)| attempt.hangs_in == Some(app)).map(|(id, _)| *id);
         for id in Vec::from_iter(waiting) {
+            let node = &mut self.nodes[index];
+            node.note_answer(self.now, self.now.since(node.attempts[&id].began));
             self.ask_app(index, id, app);
         }
     }
@@ -154,57 +150,6 @@ impl World {
             }
         }
         Some(delay)
-    }
-
-    /// Records the result of an attempt. `outcome` is `None` if it timed out.
-    pub fn end_attempt(
-        &mut self,
-        index: usize,
-        id: AttemptId,
-        outcome: Option<&Outcome>,
-    ) -> Option<Underway> {
-        let now = self.now;
-        let node = &mut self.nodes[index];
-        let ended = node.attempts.remove(&id)?;
-        let answered = outcome.is_some_and(|outcome| outcome.clone().ignoring_text().passed());
-        if let Some(addr) = ended.public {
-            let precedes_request =
-                self.settings.protocol == Protocol::Https && !ended.is_request && witness_at(addr).is_none();
-            if answered && precedes_request {
-                return Some(ended);
-            }
-            let before = node.tried.get(&addr).and_then(|tried| tried.answered_at);
-            let answered_at = if answered { Some(now) } else { before };
-            let failures =
-                if answered { 0 } else { node.tried.get(&addr).map_or(0, |tried| tried.failures) + 1 };
-            let is_error = outcome.map_or(ended.is_child, |it| matches!(it, Outcome::ServerError(_)));
-            node.tried.insert(
-                addr,
-                Tried { began: ended.began, ended: now, answered, is_error, answered_at, failures },
-            );
-            self.note_failures(index, addr, failures);
-        }
-        Some(ended)
-    }
-
-    /// Any node's answer ends the reports about an endpoint, except those of nodes whose probes go on failing.
-    fn note_failures(&mut self, index: usize, addr: SocketAddr, failures: u32) {
-        let now = self.now;
-        self.failed_thrice.retain(|_, until| until.is_none_or(|until| now < until));
-
-        if failures == 0 {
-            for (_, until) in self.failed_thrice.range_mut((addr, 0)..=(addr, usize::MAX)) {
-                until.get_or_insert(now + REPORT_OUTLASTS_ANSWER);
-            }
-        } else if failures >= 3 || self.failed_thrice.contains_key(&(addr, index)) {
-            self.failed_thrice.insert((addr, index), None);
-        }
-    }
-
-    /// How many nodes may report that they do not reach this endpoint.
-    pub fn reports_about(&self, addr: SocketAddr) -> usize {
-        let reports = self.failed_thrice.range((addr, 0)..=(addr, usize::MAX));
-        reports.filter(|(_, until)| until.is_none_or(|until| self.now < until)).count()
     }
 }
 

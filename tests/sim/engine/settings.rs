@@ -1,6 +1,5 @@
 //! Cluster-wide settings, and the node configurations that are derived from them.
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use picored::check::{self, CheckConfig};
 use picored::delivery::{self, Mode, Place};
 use picored::membership::{self, Timing};
 use picored::safety::outside::Outside;
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::backup::{Backup, Standby};
 use picored::safety::{self, AllDown, AppPolicy, MinUp, OnNoQuorum, Verify};
 use picored::wire::crypt::{Key, KeyRing};
 use serde::{Deserialize, Serialize};
@@ -259,15 +258,6 @@ impl Settings {
         named.into_iter().map(first_address).filter(|&addr| addr != advertise).collect()
     }
 
-    /// Returns the nodes that this node's configuration names.
-    pub fn expected_by(&self, index: usize, advertise: SocketAddr, names: &[String]) -> BTreeSet<String> {
-        let names = self.listed_among(names);
-        let join = self.join_of(index, advertise, names.len());
-        let is_expected =
-            |(other, _): &(usize, &String)| self.members || join.contains(&first_address(*other));
-        names.iter().enumerate().filter(is_expected).map(|(_, name)| name.clone()).collect()
-    }
-
     fn listed_among<'a>(&self, names: &'a [String]) -> &'a [String] {
         &names[..self.listed.unwrap_or(names.len())]
     }
@@ -479,6 +469,23 @@ impl Settings {
             MinUp::Count(count) => count as usize,
             MinUp::Percent(percent) => (known * usize::from(percent)).div_ceil(100).max(1),
         }
+    }
+
+    pub fn read_only_standbys(&self) -> Option<&Backup> {
+        self.backup.as_ref().filter(|backup| backup.standby == Standby::ReadOnly)
+    }
+
+    pub fn may_be_empty(&self) -> bool {
+        self.all_down == AllDown::Empty
+    }
+
+    /// Whether `all_down` removes the healthy servers too, if they are too few.
+    pub fn gives_up_below_min_up(&self) -> bool {
+        matches!(self.all_down, AllDown::Empty | AllDown::Fallback(_))
+    }
+
+    pub fn withdraws_self(&self) -> bool {
+        self.on_no_quorum == OnNoQuorum::WithdrawSelf
     }
 
     /// The fallback addresses of `all_down`, if any.

@@ -16,15 +16,6 @@ pub struct Shown {
     pub addrs: Vec<IpAddr>,
 }
 
-impl Shown {
-    pub fn is_running(&self) -> bool {
-        self.member == "alive" || self.member == "suspect"
-    }
-    pub fn is_good(&self) -> bool {
-        self.is_running() && self.app == "up"
-    }
-}
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Told {
     pub handler: String,

@@ -3,26 +3,25 @@
 //! [`crate::engine::event_loop`] drives the agents, and [`crate::engine::observe`] inspects them.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeSet, BinaryHeap};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use picored::membership::Timing;
 use picored::rng::{Rng, Seed};
-use picored::safety::ranking::{Instance, Verdict};
 use picored::time::Instant;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::disk::Memory;
 use crate::engine::event_loop::Entry;
+use crate::engine::invariants::INSPECT_EVERY;
 use crate::engine::net::{INTERNET, Net};
 use crate::engine::node::{Behaviour, Health, Node};
+use crate::engine::orders::Orders;
 use crate::engine::outside::{Outside, Write};
 use crate::engine::settings::{Joins, Settings, first_address, picored_timing, place};
-use crate::engine::told::Told;
 use crate::engine::trace::Trace;
-use crate::judges::invariants::INSPECT_EVERY;
-use crate::judges::visitors::Visitors;
+use crate::promises::Watch;
 use crate::{millis, mins, secs};
 
 /// A condition that must hold after every step, with its failure message.
@@ -46,7 +45,10 @@ pub struct World {
     pub nodes: Vec<Node>,
     pub net: Net,
     pub outside: Outside,
-    pub visitors: Visitors,
+    /// Visitors have no route to these servers. The servers still reach the provider and the witnesses.
+    pub cut_off: BTreeSet<usize>,
+    pub orders: Orders,
+    pub watch: Watch,
     /// Since when doors keep visitors from every server that has power.
     pub all_closed_since: Option<Instant>,
     /// By (time, sequence).
@@ -63,20 +65,12 @@ pub struct World {
     pub inspected: u64,
     /// Witnesses that do not answer.
     pub witness_off: BTreeSet<usize>,
-    /// Runs that were started in this drain.
-    pub to_judge: Vec<(usize, Told)>,
     /// The time of the last change to the network or to a process.
     pub disturbed_at: Instant,
-    /// When DNS was last written in a calm cluster.
-    pub calm_write_at: Option<Instant>,
     /// The addresses of nodes that an operator forgot, until they run and are published again.
     pub forgotten: BTreeSet<IpAddr>,
     /// Requested maintenance, acknowledged or not: (node, app, node on which the command ran).
     pub maint: BTreeSet<(String, String, String)>,
-    /// Each node and app that was ever withdrawn.
-    pub ever_withdrawn: BTreeSet<(String, String)>,
-    /// The only published server when its turn began.
-    pub kept_place: Option<IpAddr>,
     /// The primary, although some files name another.
     pub promoted: Option<Box<str>>,
     /// A server was promoted without a last copy.
@@ -85,9 +79,6 @@ pub struct World {
     pub last_write: u32,
     /// The name servers give a proxy's addresses.
     pub hides_dns: bool,
-    /// Each endpoint, and the node whose probes of it have failed three times in a row. An answer sets the time until
-    /// which that still counts.
-    pub failed_thrice: BTreeMap<(SocketAddr, usize), Option<Instant>>,
     always: Vec<Always>,
     /// The datagrams that an eavesdropper recorded: (from, to, bytes).
     pub overheard: Option<Vec<(SocketAddr, SocketAddr, Vec<u8>)>>,
@@ -106,7 +97,9 @@ impl World {
             nodes: Vec::new(),
             net,
             outside: Outside::default(),
-            visitors: Visitors::default(),
+            cut_off: BTreeSet::new(),
+            orders: Orders::default(),
+            watch: Watch::default(),
             all_closed_since: None,
             queue: BinaryHeap::new(),
             timers: BinaryHeap::new(),
@@ -117,18 +110,13 @@ impl World {
             inspect_at: Instant::ZERO,
             inspected: 0,
             witness_off: BTreeSet::new(),
-            to_judge: Vec::new(),
             disturbed_at: Instant::ZERO,
-            calm_write_at: None,
             forgotten: BTreeSet::new(),
             maint: BTreeSet::new(),
-            ever_withdrawn: BTreeSet::new(),
-            kept_place: None,
             promoted: None,
             has_promoted_blindly: false,
             last_write: 0,
             hides_dns: false,
-            failed_thrice: BTreeMap::new(),
             always: Vec::new(),
             overheard: None,
             trace: Trace::open(seed),
@@ -279,8 +267,8 @@ impl World {
         let seed = Seed::from_u64(self.rng.next_u64());
         assert!(!self.nodes[index].is_running(), "{} runs already", self.nodes[index].name);
         self.disturb();
-        if memory != Memory::Kept || self.nodes[index].disk.is_stale {
-            self.visitors.forget(index);
+        if matches!(memory, Memory::Older | Memory::Damaged) || self.nodes[index].disk.is_stale {
+            self.orders.handle_old_state();
         }
         self.load_address(index, memory);
         let names = self.names();
@@ -361,8 +349,9 @@ impl World {
         let index = self.index(name);
         let now = self.now;
         // First of all it withdraws its apps.
-        let withdrawn = self.settings.apps.iter().map(|app| (name.to_string(), app.clone()));
-        self.ever_withdrawn.extend(withdrawn);
+        for app in self.settings.apps.clone() {
+            self.note_withdrawal(index, &app);
+        }
         if let Some(agent) = &mut self.nodes[index].agent {
             agent.leave(now);
             self.nodes[index].has_left = true;
@@ -460,23 +449,6 @@ impl World {
         self.node_mut(name).settings = Some(own);
     }
 
-    pub fn was_withdrawn(&self, node: &str, app: &str) -> bool {
-        self.ever_withdrawn.contains(&(node.to_string(), app.to_string()))
-    }
-
-    /// Whether a withdrawal of the app still lasts, as far as `viewer` knows. A maintenance also ends by itself, and an old
-    /// state file can bring one back, so the operator's commands alone do not tell.
-    pub fn seems_withdrawn(&self, viewer: &Node, node: &Node, app: &str) -> bool {
-        let Some(agent) = viewer.agent.as_ref().filter(|_| self.was_withdrawn(&node.name, app)) else {
-            return false;
-        };
-        let is_out = |instance: &Instance| {
-            *instance.node == *node.name
-                && matches!(instance.verdict(), Verdict::Maintenance | Verdict::Left | Verdict::OldCopy)
-        };
-        node.has_left || Instance::all(app, agent.membership().members()).iter().any(is_out)
-    }
-
     pub fn set_health(&mut self, name: &str, app: &str, health: Health) {
         let app = self.settings.apps.iter().position(|known| known == app).expect("the app is known");
         self.node_mut(name).health[app] = health;
@@ -495,8 +467,8 @@ impl World {
         }
         self.queue.shrink_to_fit();
         self.timers.shrink_to_fit();
-        crate::judges::mailbox::keep_open_alarms(self);
-        // The rules judge a run by the runs before it, so the last ones stay.
+        crate::promises::mailbox::keep_open_alarms(self);
+        // The promises judge a run by the runs before it, so the last ones stay.
         let (starts, writes) = (&mut self.outside.starts, &mut self.outside.writes);
         *starts = starts.split_off(starts.len().saturating_sub(self.nodes.len()));
         *writes = writes.split_off(writes.len().saturating_sub(self.nodes.len()));

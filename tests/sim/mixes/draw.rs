@@ -269,5 +269,19 @@ fn recovery(rng: &mut Rng) -> Change {
 
 #[test]
 fn a_seed_always_draws_the_same_plot() {
-    assert_eq!(mix(1, None).plot.to_string(), "");
+    let plot = "backlog-secs 30
+refuse
+servers 3
+40s n1 slow-secs 20
+40s n2 slow-secs 12
+40s n3 slow-secs 12
+112s n1 load 0.6
+187s all load 0.7
+189s n3 health hang
+191s n2 health hang
+195s n1 health hang
+281s all health up
+401s all load 0.1
+";
+    assert_eq!(mix(1, None).plot.to_string(), plot);
 }

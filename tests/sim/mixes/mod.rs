@@ -1,13 +1,11 @@
 //! The search in which features meet: load, partial failures, versions, turns and backups, with crashes and splits.
 //! Each seed has one pair of them, and a third by chance.
 //!
-//! The faults begin, stay as they are for over half an hour, and end. `judge.rs` goes by what the world knows.
+//! The faults begin, stay as they are for over half an hour, and end.
 
 pub mod draw;
-mod judge;
-mod playback;
+pub mod playback;
 mod plot;
-mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -15,16 +13,18 @@ use std::time::Duration;
 
 use picored::safety::ranking::backup::Backup;
 
-use crate::engine::load::Traffic;
+use crate::engine::load::{Losses, Traffic};
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
 use crate::plot::{Plot, play_stored};
+use crate::promises::one_writer::Writes;
+use crate::promises::ranks::Ranks;
+use crate::promises::{rest, truth};
 use crate::stories::admission::mark_as_new;
 use crate::stories::failover::at_rest;
 use crate::stories::readme;
 use crate::{for_seeds, mins, sample, say, search, search_fixed, secs};
 use draw::{AFTERMATH, Drawn, FEATURES, Feature, pairs};
-use judge::Judge;
 use playback::Playback;
 use plot::LISTED;
 pub use plot::Mix;
@@ -43,14 +43,25 @@ enum Period {
     AfterDatabase,
 }
 
+/// What has happened while the faults lasted.
+#[derive(Clone)]
+pub struct Outcome {
+    pub losses: Losses,
+    /// Those of DNS.
+    pub changes: usize,
+    pub mails: usize,
+    /// How much more the visitors have lost than with plain round-robin.
+    excesses: Vec<(Period, f64)>,
+}
+
 /// A pair of features, one feature twice, or `None` for all seeds.
 type Group = Option<[Feature; 2]>;
 
 /// How much more than with plain round-robin the visitors have lost in each seed.
 #[derive(Default)]
-struct Losses(Mutex<BTreeMap<(Period, Group), Vec<f64>>>);
+struct Excesses(Mutex<BTreeMap<(Period, Group), Vec<f64>>>);
 
-impl Losses {
+impl Excesses {
     fn play(&self, seed: u64) {
         let drawn = draw::mix(seed, None);
         let features = &drawn.features;
@@ -58,7 +69,7 @@ impl Losses {
         let groups = groups.filter(|group| group.iter().all(|one| features.contains(one)));
         let groups = Vec::from_iter(groups.map(Some).chain([None]));
 
-        let mut losses = play_drawn(&drawn, seed);
+        let mut losses = play_drawn(&drawn, seed).excesses;
         losses.retain(|(period, _)| is_fair(features) || *period == Period::Hour);
 
         for (period, excess) in losses {
@@ -91,7 +102,7 @@ fn is_fair(features: &[Feature]) -> bool {
 
 #[test]
 fn mixes() {
-    let losses = Losses::default();
+    let losses = Excesses::default();
     search(usual_seeds(), |seed| losses.play(seed));
     losses.judge();
 }
@@ -99,7 +110,7 @@ fn mixes() {
 #[test]
 #[ignore = "make test-long"]
 fn each_pair_of_features_is_judged() {
-    let losses = Losses::default();
+    let losses = Excesses::default();
     search_fixed(&seeds_for_each_pair(), "mixes::mixes", |seed| losses.play(seed));
     assert_eq!(losses.judge(), pairs());
 }
@@ -167,6 +178,14 @@ fn stored_plots() {
     play_stored("mixes", |plot, seed| play(plot, seed, None));
 }
 
+/// A fault of picored that is not mended yet.
+#[test]
+#[should_panic = "is dead in DNS"]
+fn a_lost_request_delays_a_repair() {
+    let plot = include_str!("../plots/lost-request.txt").parse().unwrap();
+    (1..=5).for_each(|seed| _ = play(&plot, seed, None));
+}
+
 /// Each backup looks well until it gets the visitors. Two rounds and the 15 minutes between them are over after 40.
 #[test]
 fn a_lasting_overload_does_not_keep_going_round_the_backups() {
@@ -185,13 +204,7 @@ fn a_lasting_overload_does_not_keep_going_round_the_backups() {
 
         let since = world.now;
         traffic.run(&mut world, load, mins(30));
-        let changes = world.outside.writes.windows(2).filter(|two| two[0].addrs != two[1].addrs);
-        assert_eq!(
-            changes.filter(|two| two[1].at > since).count(),
-            0,
-            "{}",
-            world.blame("DNS still changes")
-        );
+        assert_eq!(world.outside.changes_since(since), 0, "{}", world.blame("DNS still changes"));
     });
 }
 
@@ -207,7 +220,7 @@ fn every_ninth_pair() {
 /// A little is lost after a short outage, because DNS has shrunk before the last server has noticed it.
 #[test]
 fn a_shared_outage_alone_costs_almost_nothing_afterwards() {
-    let losses = sample(12).flat_map(|seed| play_drawn(&draw::alone(seed, Feature::Database), seed));
+    let losses = sample(12).flat_map(|seed| play_drawn(&draw::alone(seed, Feature::Database), seed).excesses);
     let losses = Vec::from_iter(
         losses.filter(|(period, _)| *period == Period::AfterDatabase).map(|(_, excess)| excess),
     );
@@ -313,7 +326,7 @@ fn a_server_without_its_picored_does_not_get_all_visitors_in_a_shared_hang() {
         world.run_for(secs(90));
 
         assert_eq!(world.records("web"), ["n1", "n2", "n3"]);
-        assert!(crate::judges::mailbox::list(&world.outside.mails).contains("SITE DOWN"));
+        assert!(crate::promises::mailbox::list(&world.outside.mails).contains("SITE DOWN"));
     });
 }
 
@@ -321,13 +334,13 @@ fn mean(all: &[f64]) -> f64 {
     all.iter().sum::<f64>() / all.len() as f64
 }
 
-fn play_drawn(drawn: &Drawn, seed: u64) -> Vec<(Period, f64)> {
+pub fn play_drawn(drawn: &Drawn, seed: u64) -> Outcome {
     drawn.plot.play_or_shrink(|plot| play(plot, seed, drawn.database_returns_at))
 }
 
-/// Returns how much more the visitors have lost than with plain round-robin.
-fn play(written: &Plot<Mix>, seed: u64, database_returns_at: Option<Duration>) -> Vec<(Period, f64)> {
+pub fn play(written: &Plot<Mix>, seed: u64, database_returns_at: Option<Duration>) -> Outcome {
     let mut world = start(&written.cluster, seed);
+    let began = world.now;
     let mut plot = Playback::starting_now(&world, written);
     let periods = [
         (Period::Hour, Some(world.now..world.now + mins(59))),
@@ -335,37 +348,42 @@ fn play(written: &Plot<Mix>, seed: u64, database_returns_at: Option<Duration>) -
         (Period::AfterDatabase, database_returns_at.map(|at| world.now + at..world.now + at + AFTERMATH)),
     ];
     let mut traffic = Traffic::new(&world, secs(60), secs(written.cluster.backlog_secs));
-    let mut judge = Judge::new(&world);
-    let mut writes = written.cluster.standbys.then(writes::Writes::default);
+    let mut ranks = Ranks::new(&world);
+    let mut writes = written.cluster.standbys.then(Writes::default);
 
-    let mut run = |world: &mut World, plot: &mut Playback, time: Duration| {
+    let mut run = |world: &mut World, plot: &mut Playback, traffic: &mut Traffic, time: Duration| {
         for _ in 0..time.as_secs() {
             plot.advance(world);
-            judge::note_new_voter(world, plot);
             traffic.plain = plot.chosen(world);
+            traffic.in_turn = plot.in_turn;
             traffic.run(world, plot.load, secs(1));
-            judge.look(world, plot);
+            ranks.look(world, plot);
             if let Some(writes) = &mut writes {
                 writes.count(world, plot);
             }
         }
     };
 
-    run(&mut world, &mut plot, mins(40));
+    run(&mut world, &mut plot, &mut traffic, mins(40));
     // An overload goes round the backups for up to 40 minutes from its own start.
     let overloaded_at = plot.overloaded_at().filter(|_| world.settings.backup.is_some());
     let calm_since = overloaded_at.map_or(world.now, |at| at + mins(40));
     // That ends before the hour after which the turn of a dead server expires.
-    run(&mut world, &mut plot, mins(19));
-    judge::assert_rest(&mut world, &plot, calm_since);
+    run(&mut world, &mut plot, &mut traffic, mins(19));
+    rest::under_steady_faults(&mut world, &plot, calm_since);
+
+    let losses = traffic.losses;
+    let changes = world.outside.changes_since(began);
+    let mails = world.outside.mails.iter().filter(|mail| mail.at > began).count();
 
     plot.end_faults(&mut world);
     for minute in 1.. {
-        run(&mut world, &mut plot, mins(1));
-        let Some(rest) = judge::leftover(&mut world, &plot) else { break };
-        assert!(minute < 20, "{}", world.blame(&format!("the faults are over, but {rest}")));
+        run(&mut world, &mut plot, &mut traffic, mins(1));
+        let Some(leftover) = truth::leftover(&mut world, &plot) else { break };
+        assert!(minute < 20, "{}", world.blame(&format!("the faults are over, but {leftover}")));
     }
-    periods.into_iter().filter_map(|(period, time)| Some((period, traffic.excess(&time?)))).collect()
+    let excesses = periods.into_iter().filter_map(|(period, time)| Some((period, traffic.excess(&time?))));
+    Outcome { losses, changes, mails, excesses: excesses.collect() }
 }
 
 fn start(mix: &Mix, seed: u64) -> World {

@@ -25,8 +25,6 @@ pub struct Playback {
     pub without_address: Option<usize>,
     /// The server that a release has left out, and when.
     pub behind: Option<(usize, Instant)>,
-    /// The new member of a pool, until a majority of the others has met it.
-    pub without_vote: Option<usize>,
     /// The new member of a pool.
     pub newcomer: Option<usize>,
 }
@@ -47,7 +45,6 @@ impl Playback {
             apart: None,
             without_address: None,
             behind: None,
-            without_vote: newcomer,
             newcomer,
         }
     }
@@ -95,9 +92,9 @@ impl Playback {
         // Visitors cannot reach a server at the address that it has lost.
         for node in world.nodes.iter().filter(|node| node.line.is_some()) {
             if node.is_behind_its_line() {
-                world.visitors.cut_off.insert(node.index);
+                world.cut_off.insert(node.index);
             } else if !world.net.is_cut(node.index, INTERNET) {
-                world.visitors.cut_off.remove(&node.index);
+                world.cut_off.remove(&node.index);
             }
         }
     }
@@ -147,10 +144,6 @@ impl Playback {
                 self.behind = Some((server, world.now));
             }
             Change::TakeTurn if is_running => {
-                world.ever_withdrawn.insert((name.clone(), "web".into()));
-                if world.records("web") == [name.as_str()] {
-                    world.kept_place = Some(world.nodes[server].addr.ip());
-                }
                 self.in_turn = gets_turn(world, name, secs(3)).then_some(server);
             }
             Change::EndTurn if self.in_turn == Some(server) => {
@@ -167,7 +160,7 @@ impl Playback {
             Change::Cut => {
                 world.partition(&[name]);
                 world.cut_from_internet(name);
-                world.visitors.cut_off.insert(server);
+                world.cut_off.insert(server);
                 self.apart = Some(server);
             }
             Change::BlockGossip => {
@@ -176,7 +169,7 @@ impl Playback {
             }
             Change::Heal => {
                 world.heal();
-                world.visitors.cut_off.clear();
+                world.cut_off.clear();
                 self.apart = None;
             }
             Change::LacksText(lacks_text) => {
@@ -185,7 +178,7 @@ impl Playback {
             }
             Change::LoseAddress => {
                 change_address(world, name);
-                world.visitors.cut_off.insert(server);
+                world.cut_off.insert(server);
                 self.apart = Some(server);
                 self.without_address = Some(server);
             }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use crate::engine::node::Health;
 use crate::engine::settings::{Joins, first_address, second_address};
 use crate::engine::world::{Down, World};
-use crate::judges::mailbox;
+use crate::promises::mailbox;
 use crate::stories::failover::at_rest;
 use crate::stories::readme;
 use crate::{for_seeds, mins, secs};

@@ -94,7 +94,6 @@ fn a_server_that_stays_published_although_it_is_down_is_marked() {
 #[test]
 fn forgotten_maintenance_is_recalled_with_its_reason() {
     let mut world = cluster(first_seed());
-    world.ever_withdrawn.insert(("n2".into(), "web".into()));
     world.command(1, &serde_json::json!({"cmd": "maint", "to": "on", "reason": "new\0disk"}));
     world.run_for(secs(10));
     assert_eq!(about(&mails(&mut world, 90), "n2"), [("app-maint", r"maintenance: new\0disk", Some(60))]);

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::engine::node::{Behaviour, Health};
 use crate::engine::world::{Down, World};
-use crate::judges::mailbox::{self, Mail};
+use crate::promises::mailbox::{self, Mail};
 use crate::stories::failover::at_rest;
 use crate::{first_seed, for_seeds, hours, mins, say, secs};
 
@@ -57,11 +57,6 @@ pub fn read(world: &mut World, minutes: u64) -> Vec<String> {
 }
 
 pub fn maint(world: &mut World, by: &str, mut request: serde_json::Value) {
-    for (node, app) in
-        world.names().into_iter().flat_map(|node| ["web", "api"].map(|app| (node.clone(), app)))
-    {
-        world.ever_withdrawn.insert((node, app.into()));
-    }
     request["cmd"] = request.get("cmd").cloned().unwrap_or("maint".into());
     world.command(world.index(by), &request);
 }
@@ -185,7 +180,7 @@ fn a_healed_split_closes_every_alarm_and_leaves_nothing_for_the_next_runner() {
         world.run_for(mins(5));
         world.heal();
         world.run_for(mins(3));
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
         let runner = world.outside.mails.last().expect("there were messages").by.clone();
         world.crash(&runner, Down::Machine);
         assert_eq!(read(&mut world, 5), [format!("node-failed {runner}")]);
@@ -370,6 +365,6 @@ fn a_bad_week_takes_few_messages() {
         println!("{}: {}\n    {}", mail.by, mail.told.summary, mail.told.text.replace('\n', "\n    "));
     }
     say(&format!("  five incidents: {} messages", world.outside.mails.len()));
-    mailbox::judge(&world);
+    mailbox::judge(&mut world);
     assert!(world.outside.mails.len() <= 14, "{}", mailbox::list(&world.outside.mails));
 }

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::engine::world::{Down, World};
-use crate::judges::mailbox;
+use crate::promises::mailbox;
 use crate::stories::failover::at_rest;
 use crate::stories::{readme, standby};
 use crate::{for_seeds, mins, sample, say, secs};
@@ -149,7 +149,7 @@ fn it_does_so_while_the_other_server_is_down_which_then_finds_it_again() {
         world.start(other);
         world.expect_within(mins(2), "both are published", |world| world.records("web") == ["n1", "n2"]);
         world.run_for(mins(10));
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
     });
 }
 

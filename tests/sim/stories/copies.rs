@@ -63,7 +63,7 @@ fn update(world: &mut World, names: &[&str]) {
 
 /// Tells the judge of removals that this healthy server may be taken out.
 fn may_be_kept_out(world: &mut World, name: &str) {
-    world.ever_withdrawn.insert((name.into(), "web".into()));
+    world.note_withdrawal(world.index(name), "web");
 }
 
 fn is_published(world: &World, name: &str) -> bool {

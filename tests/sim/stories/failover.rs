@@ -561,3 +561,28 @@ fn a_node_that_boots_soon_agrees_that_a_server_has_failed_meanwhile() {
         world.expect_within(secs(30), "n2 has failed", has_lost_one);
     });
 }
+
+/// Goal: a site that is restarted on one server after the other is never left with only the one that is down.
+#[test]
+fn an_app_or_a_server_that_has_just_returned_is_published_when_the_last_other_stops() {
+    for_seeds(8, |seed| {
+        let mut world = at_rest(World::new(seed).nodes(3).app("web"));
+        let is_in =
+            |world: &World, node: &str| world.outside.records("web").contains(&world.node(node).addr.ip());
+        world.set_health("n1", "web", Health::Down);
+        match seed % 2 {
+            0 => world.set_health("n2", "web", Health::Down),
+            _ => world.crash("n2", Down::Machine),
+        }
+        world.run_for(secs(60));
+        assert!(!is_in(&world, "n2"));
+        world.set_health("n3", "web", Health::Down);
+        world.run_for(secs(20));
+        match seed % 2 {
+            0 => world.set_health("n2", "web", Health::Up),
+            _ => world.start("n2"),
+        }
+        let limit = if seed % 2 == 0 { secs(20) } else { secs(12) };
+        world.expect_within(limit, "n2 replaces n3", |world| is_in(world, "n2") && !is_in(world, "n3"));
+    });
+}

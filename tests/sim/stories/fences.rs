@@ -5,7 +5,7 @@ use picored::safety::ranking::backup::Backup;
 use crate::engine::node::{Behaviour, Health};
 use crate::engine::settings::{Settings, second_address};
 use crate::engine::world::{Down, World};
-use crate::judges::doors::{self, LAPSE};
+use crate::promises::doors::{self, LAPSE};
 use crate::stories::runner::with;
 use crate::{first_seed, for_seeds, mins, secs};
 

@@ -6,7 +6,6 @@ use picored::safety::OnNoQuorum;
 use crate::engine::node::{Behaviour, Health};
 use crate::engine::world::{Down, World};
 use crate::stories::runner::{is_right, others, runner, runs, web, with};
-use crate::swarm::all_hold_the_true_record;
 use crate::{first_seed, for_seeds, hours, millis, mins, number_from_environment, say, secs};
 
 /// More nodes ask at once than the runner accepts. `NODES=1000` measures a larger cluster.
@@ -142,4 +141,17 @@ fn a_forgotten_server_that_stayed_published_does_not_become_a_stranger() {
     world.run_for(hours(25));
     world.set_health("n1", "web", Health::Up);
     world.expect_within(mins(2), "n1 replaces it", |world| world.records("web") == ["n1"]);
+}
+
+/// Whether every running node is certain of the addresses that DNS really has. Below `min_up` there may be no
+/// run that could establish this.
+fn all_hold_the_true_record(world: &World) -> bool {
+    world.settings.apps.iter().all(|app| {
+        let mut records =
+            world.nodes.iter().filter_map(|node| node.record(&world.settings.handler_of(app), app));
+        records.all(|record| {
+            let addrs = record.addresses().iter().map(|address| &address.addr);
+            record.published.is_none() || (record.certain && addrs.eq(world.outside.records(app)))
+        })
+    })
 }

@@ -71,7 +71,7 @@ impl World {
     }
 
     fn route(&self, node: &Node, passes: bool) -> Vec<usize> {
-        let is_reached = |node: &Node| node.powered && !self.visitors.cut_off.contains(&node.index);
+        let is_reached = |node: &Node| node.powered && !self.cut_off.contains(&node.index);
         let accepts =
             |other: &&Node| is_reached(other) && other.health[0] != Health::Down && !other.marks.is_out;
 
@@ -177,7 +177,7 @@ fn a_hand_over_that_stays_broken_is_mailed_unless_another_alarm_explains_it() {
             world.node_mut("n1").has_broken_line = is_broken;
             world.run_for(mins(14));
             assert_eq!(world.ask(0, r#"{"cmd":"status"}"#)["code"], u8::from(is_broken));
-            assert_eq!(mails(&world), expected, "{}", crate::judges::mailbox::list(&world.outside.mails));
+            assert_eq!(mails(&world), expected, "{}", crate::promises::mailbox::list(&world.outside.mails));
         }
     });
 }

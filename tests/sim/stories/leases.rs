@@ -10,9 +10,7 @@ use crate::{for_seeds, millis, mins, secs};
 const LAPSES: [&str; 3] = ["cancel", "fail", "return"];
 
 fn cluster(seed: u64, nodes: usize) -> World {
-    let mut world = at_rest(World::new(seed).nodes(nodes).app("web"));
-    world.ever_withdrawn.extend(world.names().into_iter().map(|name| (name, "web".into())));
-    world
+    at_rest(World::new(seed).nodes(nodes).app("web"))
 }
 
 fn ask(world: &mut World, name: &str, request: Value) -> Value {

@@ -4,7 +4,7 @@ use picored::safety::ranking::backup::Backup;
 
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
-use crate::judges::mailbox;
+use crate::promises::mailbox;
 use crate::stories::failover::at_rest;
 use crate::stories::readme;
 use crate::{for_seeds, mins, secs};
@@ -135,7 +135,7 @@ fn a_real_outage_of_the_site_is_a_new_alert() {
         world.nodes.iter_mut().for_each(|node| node.lacks_text = false);
         expect_mail(&mut world, "site recovered");
         world.run_for(mins(10));
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
     });
 }
 

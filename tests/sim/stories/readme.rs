@@ -9,7 +9,7 @@ use picored::safety::outside::Outside;
 use crate::engine::disk::Memory;
 use crate::engine::settings::{Joins, Protocol, SITE, Settings, first_address, parse, witness_address};
 use crate::engine::world::{Down, World};
-use crate::judges::doors;
+use crate::promises::doors;
 use crate::{for_seeds, hours, mins, secs};
 
 /// `refuse` stands for `init --refuse`.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
-use crate::judges::mailbox;
+use crate::promises::mailbox;
 use crate::stories::alerts::{open_alarms, read};
 use crate::stories::failover::at_rest;
 use crate::stories::readme;
@@ -25,7 +25,7 @@ fn a_good_release_sends_no_mail() {
         let (nodes, sites) = [(2, 1), (3, 8), (5, 1), (2, 3)][seed as usize % 4];
         let mut world = cluster(seed, size("NODES", nodes), size("SITES", sites));
         expect_silent_releases(&mut world);
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
     });
 }
 
@@ -40,7 +40,7 @@ fn a_release_says_nothing_about_a_site_that_was_broken_before() {
         assert!(read(&mut world, 5)[0].starts_with("SITE DOWN"));
 
         expect_silent_releases(&mut world);
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
     });
 }
 
@@ -92,7 +92,7 @@ fn a_release_that_is_taken_back_within_seconds_is_still_mailed() {
 
         let mails = read(&mut world, 5);
         assert!(mails.concat().contains("failed its release or reboot (exit 3)"), "{mails:?}");
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
     });
 }
 
@@ -146,7 +146,7 @@ fn a_server_that_stays_off_raises_an_alarm() {
         world.start("n2");
         let mails = read(&mut world, 20);
         assert!(mails.last().is_some_and(|last| last.ends_with("all is well")), "{mails:?}");
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
     });
 }
 
@@ -200,15 +200,11 @@ fn a_handler_without_group_sees_a_turn_as_maintenance() {
 }
 
 fn setup(seed: u64, nodes: usize, sites: usize) -> World {
-    let mut world = World::new(seed).nodes(nodes).with(|settings| {
+    World::new(seed).nodes(nodes).with(|settings| {
         *settings = readme::settings(false);
         settings.set_sites(sites);
         settings.handlers[0].apps = settings.apps.iter().map(|app| app.as_str().into()).collect();
-    });
-    for node in world.names() {
-        world.ever_withdrawn.extend(world.settings.apps.iter().map(|app| (node.clone(), app.clone())));
-    }
-    world
+    })
 }
 
 fn cluster(seed: u64, nodes: usize, sites: usize) -> World {

@@ -9,7 +9,7 @@ use picored::safety::ranking::backup::Backup;
 use crate::engine::node::{Behaviour, Health, Node};
 use crate::engine::settings::Settings;
 use crate::engine::world::{Down, World};
-use crate::judges::mailbox;
+use crate::promises::mailbox;
 use crate::stories::readme;
 use crate::{first_seed, for_seeds, hours, millis, mins, number_from_environment, say, secs};
 

@@ -21,7 +21,6 @@ fn ask<const N: usize>(world: &mut World, names: [&str; N]) -> [Value; N] {
 
 fn ask_all(world: &mut World, names: &[String]) -> Vec<Value> {
     let request = json!({"cmd": "take-turn", "for_secs": 3_600});
-    world.ever_withdrawn.extend(names.iter().map(|name| (name.clone(), "web".into())));
     // A node that is restarting refuses the connection, or closes it.
     let say =
         |name: &String| world.node(name).is_running().then(|| world.command(world.index(name), &request));
@@ -144,7 +143,6 @@ fn no_turn_is_given_for_a_day_beside_a_server_that_is_out() {
 }
 
 fn maint_for_a_week(world: &mut World, by: &str, node: Value) {
-    world.ever_withdrawn.insert(("n2".into(), "web".into()));
     world
         .command(world.index(by), &json!({"cmd": "maint", "to": "on", "node": node, "for_secs": 7 * 86_400}));
 }
@@ -167,7 +165,6 @@ fn servers_that_are_out_themselves_take_turns() {
 fn with_a_disk_alarm() -> World {
     let mut world = World::new(first_seed()).nodes(3).app("web");
     (world.settings.handler, world.settings.handlers) = (false, vec![world.settings.handler()]);
-    world.ever_withdrawn.extend(world.names().into_iter().map(|name| (name, "disk".into())));
     at_rest(world.app("disk"))
 }
 
@@ -251,7 +248,6 @@ fn one_of_two_keeps_waiting_although_the_other_s_reboot_costs_it_the_quorum() {
 #[test]
 fn the_turn_outlasts_an_earlier_short_maintenance() {
     let mut world = cluster(first_seed(), 3);
-    world.ever_withdrawn.insert(("n1".into(), "web".into()));
     world.command(0, &json!({"cmd": "maint", "to": "on", "app": "web", "for_secs": 6}));
     assert!(gets_turn(&mut world, "n1", secs(5)));
     assert!(!gets_turn(&mut world, "n2", mins(1)));

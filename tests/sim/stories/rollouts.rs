@@ -29,7 +29,6 @@ fn without_blog(settings: &mut Settings) {
 fn edit(world: &mut World, node: &str, change: impl FnOnce(&mut Settings)) -> Settings {
     let mut settings = world.settings.clone();
     change(&mut settings);
-    world.node_mut(node).edited_at = world.now;
     world.node_mut(node).settings.insert(settings).clone()
 }
 

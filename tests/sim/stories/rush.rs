@@ -250,7 +250,7 @@ fn restarts_of_picored_do_not_end_an_overload() {
             traffic.run(&mut world, 1.3, secs(10));
         }
         traffic.run(&mut world, 1.3, mins(5));
-        assert!(world.outside.mails.is_empty(), "{}", crate::judges::mailbox::list(&world.outside.mails));
+        assert!(world.outside.mails.is_empty(), "{}", crate::promises::mailbox::list(&world.outside.mails));
     });
 }
 
@@ -276,7 +276,7 @@ fn after_a_slow_spell(seed: u64) -> World {
         world.run_for(secs(time));
     }
 
-    let mails = crate::judges::mailbox::list(&std::mem::take(&mut world.outside.mails));
+    let mails = crate::promises::mailbox::list(&std::mem::take(&mut world.outside.mails));
     assert!(mails.contains("all is well"), "{mails}");
     world
 }
@@ -288,7 +288,7 @@ fn a_restart_after_a_slow_spell_raises_no_alarm() {
         world.crash("n1", Down::Process);
         world.start("n1");
         world.run_for(mins(3));
-        assert!(world.outside.mails.is_empty(), "{}", crate::judges::mailbox::list(&world.outside.mails));
+        assert!(world.outside.mails.is_empty(), "{}", crate::promises::mailbox::list(&world.outside.mails));
     });
 }
 
@@ -301,7 +301,7 @@ fn errors_after_a_slow_spell_are_mailed_as_an_outage() {
         }
         world.run_for(secs(30));
 
-        let mails = crate::judges::mailbox::list(&world.outside.mails);
+        let mails = crate::promises::mailbox::list(&world.outside.mails);
         assert!(mails.contains("SITE DOWN") && !mails.contains("slower"), "{mails}");
     });
 }

@@ -130,7 +130,6 @@ fn the_last_ipv4_address_stays_during_the_turn_that_repairs_its_server() {
     world.set_health("n1", "web", Health::Down);
     world.run_for(mins(3));
 
-    world.ever_withdrawn.insert(("n1".into(), "web".into()));
     assert!(crate::stories::rolling::gets_turn(&mut world, "n1", secs(10)));
     world.run_for(mins(2));
 }

@@ -159,7 +159,7 @@ fn a_runner_whose_uplink_is_gone_starts_nothing() {
     });
 }
 
-/// The assertion that it is not removed earlier is in [`crate::judges::rules`], which checks every run.
+/// The assertion that it is not removed earlier is in [`crate::promises`], which judge every run.
 #[test]
 fn without_verify_a_failed_node_goes_after_node_down_after() {
     for_seeds(10, |seed| {

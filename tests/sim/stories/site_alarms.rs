@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::engine::load::Traffic;
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
-use crate::judges::mailbox;
+use crate::promises::mailbox;
 use crate::stories::alerts::{
     cluster, fail_everywhere, grouped, mails, maint, open_alarms, read, single, with_mail,
 };
@@ -63,11 +63,11 @@ fn an_outage_of_the_site_takes_one_alarm_its_reminders_and_one_recovery() {
         });
         set_everywhere(&mut world, "web", Health::Wrong);
         world.run_for(mins(15));
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
 
         set_everywhere(&mut world, "web", Health::Up);
         world.run_for(mins(10));
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
         assert_subjects_begin_with(
             &world,
             &["SITE DOWN: ", "SITE STILL DOWN: ", "site recovered: web after 1"],
@@ -177,7 +177,7 @@ fn one_site_of_many_is_named_and_all_of_them_take_two_messages() {
         subjects.len() <= 3 && subjects[subjects.len() - 1].starts_with("10 SITES DOWN: "),
         "{subjects:#?}"
     );
-    mailbox::judge(&world);
+    mailbox::judge(&mut world);
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn another_node_closes_the_alarm_when_its_sender_has_died() {
 
         set_everywhere(&mut world, "web", Health::Up);
         world.run_for(mins(2));
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
     });
 }
 
@@ -238,7 +238,7 @@ fn after_a_rush(seed: u64, backlog_secs: u64) -> World {
     traffic.run(&mut world, 1.3, mins(12));
     traffic.run(&mut world, 0.5, mins(12));
 
-    mailbox::judge(&world);
+    mailbox::judge(&mut world);
     world
 }
 

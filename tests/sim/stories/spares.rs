@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::engine::node::Health;
 use crate::engine::settings::Settings;
 use crate::engine::world::{Down, World};
-use crate::judges::mailbox;
+use crate::promises::mailbox;
 use crate::stories::alerts::{fail_everywhere, mails, open_alarms, read};
 use crate::stories::{readme, release_mails};
 use crate::{first_seed, for_seeds, hours, mins, say, secs};
@@ -91,7 +91,7 @@ fn thirty_unsteady_servers_cause_no_mail() {
         world.outside.mails.len()
     ));
     assert_no_mail(&world);
-    mailbox::judge(&world);
+    mailbox::judge(&mut world);
     let status = status(&mut world);
     assert_eq!(
         (&status["code"], &status["apps"][0]["site"]),
@@ -139,7 +139,7 @@ fn spares_that_run_out_cause_one_alarm_and_one_recovery() {
             set(&mut world, index, Health::Down);
         }
         assert!(mails(&mut world, 10).is_empty());
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
 
         for index in 3..10 {
             set(&mut world, index, Health::Up);
@@ -147,7 +147,7 @@ fn spares_that_run_out_cause_one_alarm_and_one_recovery() {
         let recovery = read(&mut world, 20);
         assert_eq!(recovery, ["web: enough spare servers again after N min; all is well"]);
         assert_eq!(status(&mut world)["code"], 0);
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
     });
 }
 
@@ -185,7 +185,7 @@ fn a_published_server_that_stays_in_dns_is_reported_until_it_is_back() {
 
         world.start(&victim);
         assert!(has(read(&mut world, 10), &format!("{victim} is back after N min and is a backup")));
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
     });
 }
 
@@ -202,7 +202,7 @@ fn a_published_server_that_no_spare_can_replace_is_reported() {
     world.crash(&victim, Down::Machine);
     assert_eq!(mails(&mut world, 5).len(), 1);
     assert!(open_alarms(&world).contains(&format!("node-failed {victim}")));
-    mailbox::judge(&world);
+    mailbox::judge(&mut world);
 
     world.start(&victim);
     for name in &spares {
@@ -278,7 +278,6 @@ fn a_handler_for_failed_nodes_hears_that_the_spares_are_low() {
 fn a_failed_turn_of_a_spare_is_reported() {
     let mut world = group(first_seed(), 10);
     let spare = spares(&world).remove(0);
-    world.ever_withdrawn.insert((spare.clone(), "web".into()));
     release_mails::fail_turn(&mut world, &spare);
     let mails = read(&mut world, 10);
     assert!(mails.len() == 1 && mails[0].contains("failed its release or reboot"), "{mails:?}");

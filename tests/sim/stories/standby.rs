@@ -6,7 +6,6 @@ use picored::safety::ranking::backup::{Backup, Standby};
 use serde_json::json;
 
 use crate::engine::node::Health;
-use crate::engine::settings::Settings;
 use crate::engine::world::{Down, World};
 use crate::stories::failover::at_rest;
 use crate::stories::readme;
@@ -15,25 +14,6 @@ use crate::{for_seeds, hours, millis, mins, secs};
 
 pub fn read_only(primary: &str) -> Option<Backup> {
     Some(Backup { standby: Standby::ReadOnly, ..Backup::new(1, vec![primary.into()]) })
-}
-
-/// Which of a pair must wait for the other. Without `prefer`, a server that has never been published is no primary.
-pub fn acts_later(world: &World, settings: &Settings, node: &str, partner: &str) -> bool {
-    let Some(backup) = settings.backup.as_ref().filter(|backup| backup.publish_max == 1) else {
-        return partner < node;
-    };
-    match world.promoted.as_deref().or(backup.named_primary()) {
-        Some(primary) if primary == partner => false,
-        Some(primary) => primary == node || partner < node,
-        None => {
-            partner < node
-                && world
-                    .outside
-                    .writes
-                    .iter()
-                    .all(|write| !write.addrs.contains(&world.node(partner).addr.ip()))
-        }
-    }
 }
 
 fn pair(seed: u64, backup: Option<Backup>) -> World {
@@ -212,8 +192,6 @@ fn a_standby_without_the_proof_is_an_alarm_until_it_has_one() {
 
 /// As `maint run` does.
 fn take_turn(world: &mut World, name: &str, quick: bool) {
-    world.ever_withdrawn.insert((name.into(), "web".into()));
-    world.kept_place = Some(world.node(name).addr.ip());
     for _ in 0..20 {
         let said = world.command(world.index(name), &json!({"cmd": "take-turn", "run": 1, "quick": quick}));
         world.run_for(millis(300));

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
-use crate::judges::mailbox;
+use crate::promises::mailbox;
 use crate::stories::failover::{at_rest, runner, time_until};
 use crate::{for_seeds, mins, secs};
 
@@ -148,7 +148,7 @@ fn a_pair_mails_its_packet_loss_without_blame_and_ends_the_alarm_despite_a_resta
 
         world.run_for(mins(7));
         assert!(has_mailed(&world, "packet-loss-over"));
-        mailbox::judge(&world);
+        mailbox::judge(&mut world);
     });
 }
 

@@ -28,7 +28,6 @@ fn a_release_that_fails_some_requests_everywhere_can_be_rolled_back() {
         world.run_for(mins(10));
 
         for name in world.names() {
-            world.ever_withdrawn.insert((name.clone(), "web".into()));
             assert!(gets_turn(&mut world, &name, secs(10)), "{}", world.blame("no turn"));
             world.node_mut(&name).failure_share = 0.0;
             world.run_for(mins(1));
@@ -93,7 +92,6 @@ fn a_turn_does_not_publish_a_flaky_server_untested() {
         let mut world = cluster(seed);
         world.node_mut("n1").failure_share = 0.3;
         world.run_for(mins(10));
-        world.ever_withdrawn.insert(("n1".into(), "web".into()));
         assert!(gets_turn(&mut world, "n1", secs(10)));
 
         world.always("it stays out", |world| world.records("web") == ["n2", "n3"]);

@@ -105,6 +105,6 @@ fn a_recovery_that_could_not_be_told_is_dropped_when_its_server_dies() {
         assert_eq!(mailed(&mut world, 15), ["node-failed: not reachable"]);
         world.start("n2");
         world.run_for(mins(5));
-        crate::judges::mailbox::judge(&world);
+        crate::promises::mailbox::judge(&mut world);
     });
 }

@@ -16,8 +16,8 @@ use picored::safety::{AllDown, MinUp, OnNoQuorum};
 use crate::engine::disk::Memory;
 use crate::engine::settings::Settings;
 use crate::engine::world::{Down, World};
-use crate::judges::{doors, mailbox};
 use crate::plot::{Plot, Server, play_stored};
+use crate::promises::{doors, mailbox, rest, truth};
 use crate::stories::{admission, readme, rollouts};
 use crate::{for_seeds, millis, mins, search, secs};
 use draw::Recipe;
@@ -26,9 +26,6 @@ use plot::{Custom, LastRestart, Swarm, Switch};
 /// The longest time that the configuration can delay the last correction. It covers a `hold_up` that has
 /// doubled to 10 min, a failing node's pause of 10 min, a backoff of 5 min and a `resync`.
 const LIVE_WITHIN: Duration = mins(30);
-/// Once nothing has changed for this long, no handler may run.
-pub const QUIET_AFTER: Duration = mins(15);
-pub const QUIET_FOR: Duration = mins(5);
 
 /// Goal: after any sequence of faults, the cluster reaches the right state and stays there.
 #[test]
@@ -135,17 +132,11 @@ fn play(plot: &Plot<Swarm>, seed: u64) {
         finish_set_up(&mut world);
     }
     comes_to_rest(&mut world);
-    world.run_for(QUIET_AFTER);
-    let since = world.now;
-    world.run_for(QUIET_FOR);
-    // A maintenance that goes on is told after 15 minutes and the handler's `group` time, which is just after `since`.
-    let is_due = |start: &&crate::engine::outside::Start| start.told.is_planned && start.at < since + mins(1);
-    let runs = world.outside.starts_since(since).filter(|start| !is_due(start)).count();
-    assert_eq!(runs, 0, "{}", world.blame("runs did not stop"));
+    rest::after_the_faults(&mut world);
     assert!(is_right(&world), "{}", world.blame("the records did not stay right"));
     assert!(world.all_see_all(), "{}", world.full_picture());
-    world.expect_within(mins(1), "all nodes hold the true record", |world| all_hold_the_true_record(world));
-    mailbox::judge(&world);
+    world.expect_within(mins(1), "all nodes know what DNS has", truth::all_know_dns);
+    mailbox::judge(&mut world);
     restarts_change_nothing(&mut world, plot.cluster.last_restart);
 }
 
@@ -230,19 +221,6 @@ pub fn is_right(world: &World) -> bool {
     world.records_are_right() && world.own_records_are_right()
 }
 
-/// Whether every running node is certain of the addresses that DNS really has. Below `min_up` there may be no
-/// run that could establish this.
-pub fn all_hold_the_true_record(world: &World) -> bool {
-    world.settings.apps.iter().all(|app| {
-        let mut records =
-            world.nodes.iter().filter_map(|node| node.record(&world.settings.handler_of(app), app));
-        records.all(|record| {
-            let addrs = record.addresses().iter().map(|address| &address.addr);
-            record.published.is_none() || (record.certain && addrs.eq(world.outside.records(app)))
-        })
-    })
-}
-
 fn sync_all(world: &mut World) {
     for index in 0..world.nodes.len() {
         if world.nodes[index].is_running() {
@@ -259,7 +237,7 @@ pub fn comes_to_rest(world: &mut World) {
         .iter()
         .any(|node| node.forgot_all || node.disk.failed || node.restored || node.gone_for_good);
     // DNS may be right by chance while the stranger rule stops every node and asks for `sync`.
-    let is_done = |world: &mut World| is_right(world) && all_hold_the_true_record(world);
+    let is_done = |world: &mut World| is_right(world) && truth::all_know_dns(world);
     if needs_operator && world.run_until(LIVE_WITHIN, is_done).is_none() {
         sync_all(world);
         // The lost servers may be half of some node's voters.
@@ -313,8 +291,7 @@ fn restarts_change_nothing(world: &mut World, restart: LastRestart) {
     let has_closed = world.outside.starts_since(since).any(|start| start.told.event == "quorum");
     let is_news = memory != Memory::Kept && lacked_quorum && has_closed && runs == allowed + 1;
     assert!(
-        crate::judges::excuses::is_excused("restarts", &[("quorum by new voters", is_news)])
-            || runs <= allowed,
+        is_news || runs <= allowed,
         "{what}\n{}{}",
         mailbox::list(&world.outside.mails),
         world.full_picture()

@@ -1,14 +1,17 @@
-//! Sends one write a second to each address of a site with read-only standbys. The primary is the first server.
+//! One writer: only the primary stores writes, and it refuses none needlessly.
+//!
+//! The judge sends one write a second to each address of a site with read-only standbys. The primary is the first server.
 
 use std::time::Duration;
 
 use picored::time::Instant;
 
-use super::judge::is_in_maintenance;
-use super::playback::Playback;
+use super::limits::Obstacle;
+use super::obstacles::first_obstacle;
+use super::ranks::is_in_maintenance;
 use crate::engine::node::{Health, Node};
 use crate::engine::world::World;
-use crate::judges::excuses::is_excused;
+use crate::mixes::playback::Playback;
 use crate::{mins, secs};
 
 /// How many more writes may be refused after a fault than without picored.
@@ -33,7 +36,7 @@ impl Writes {
             world.blame("a standby has stored a write")
         );
 
-        // A simulated hang never answers a check that is waiting. The last server's check waits for a minute.
+        // A hang may lose a check that is waiting. The last server's check waits for a minute.
         let is_last = world.nodes[1..]
             .iter()
             .all(|node| node.marks.is_out || node.was_impaired() || !node.is_running());
@@ -51,24 +54,24 @@ impl Writes {
         assert!(self.refused <= EXCESS_MAX, "{}", world.blame(&format!("writes are refused: {stored:?}")));
     }
 
-    /// The exceptions stand in `etc/docs/standby.md`.
     fn may_refuse(&self, world: &World, plot: &Playback) -> bool {
         let primary = &world.nodes[0];
         let has_just_lost_text = primary.text_lost_at.is_some_and(|at| world.now < at + mins(1));
-        let excuses = [
-            ("primary down", !primary.is_running() || primary.health[0] != Health::Up),
-            ("primary impaired", primary.was_impaired()),
-            ("check hangs", self.hung_at.is_some_and(|at| world.now < at + mins(1))),
-            (
-                "a slow standby may have the text",
-                has_just_lost_text && world.nodes.iter().any(Node::is_impaired),
-            ),
-            ("split", plot.apart.is_some()),
-            ("old address", world.nodes.iter().any(Node::is_behind_its_line)),
-            ("old mark", primary.marks.is_out && world.now < primary.started + SETTLE),
-            ("turn", plot.in_turn == Some(0) || is_in_maintenance(plot, primary)),
-            ("old copy", plot.behind.is_some_and(|(server, _)| server == 0)),
+        let is_out = !primary.is_running()
+            || primary.health[0] != Health::Up
+            || primary.was_impaired()
+            || self.hung_at.is_some_and(|at| world.now < at + mins(1))
+            || plot.in_turn == Some(0)
+            || is_in_maintenance(plot, primary)
+            || plot.behind.is_some_and(|(server, _)| server == 0);
+        let is_unreachable = plot.apart.is_some() || world.nodes.iter().any(Node::is_behind_its_line);
+
+        let facts = [
+            (Obstacle::PrimaryOut, is_out),
+            (Obstacle::PrimaryLacksText, has_just_lost_text && world.nodes.iter().any(Node::is_impaired)),
+            (Obstacle::PrimaryUnreachable, is_unreachable),
+            (Obstacle::PrimaryRestarted, primary.marks.is_out && world.now < primary.started + SETTLE),
         ];
-        is_excused("seconds with refused writes", &excuses)
+        first_obstacle("seconds with refused writes", &facts).is_some()
     }
 }

@@ -1,10 +1,9 @@
-//! Invariants that hold under all faults. Most are checked at every drain, packet and run. Those that query the nodes
+//! Invariants of the protocol and of the agent's resources, which hold under all faults. Most are checked at every drain, packet and run. Those that query the nodes
 //! are checked every few seconds ([`World::inspect_every`]).
 
 use std::net::SocketAddr;
 
 use picored::limits::{META_MAX, PACKET_OUT_MAX};
-use picored::safety::AllDown;
 use picored::wire::packet::{Envelope, open};
 use picored::wire::{Error, Message};
 
@@ -131,7 +130,7 @@ fn own_alive(world: &World, index: usize, bytes: &[u8]) -> Option<(u64, usize)> 
     found
 }
 
-/// Checks a new run. A node runs each handler once at a time, and publishes an empty set only if configured to.
+/// Checks a new run. A node runs each handler once at a time.
 pub fn check_run(world: &World, index: usize, told: &Told) {
     let node = &world.nodes[index];
     let another =
@@ -141,31 +140,10 @@ pub fn check_run(world: &World, index: usize, told: &Told) {
         "{}",
         world.blame(&format!("{} runs {} twice at once: {told:?}", node.name, told.handler))
     );
-    let settings = node.settings.as_ref().unwrap_or(&world.settings);
-    let may_be_empty = settings.all_down == AllDown::Empty;
-    let empties = told.is_sync() && told.addrs.is_empty() && !may_be_empty;
-    assert!(!empties, "{}", world.blame(&format!("{} publishes nothing: {told:?}", node.name)));
     let mut sorted = told.addrs.clone();
     sorted.sort_unstable();
     sorted.dedup();
     assert!(sorted.len() == told.addrs.len(), "{}", world.blame(&format!("doubled addresses: {told:?}")));
-}
-
-/// A member that joins may get its vote from a majority that is over before the next inspection.
-pub fn inspect_after_join(world: &mut World, index: usize) {
-    if world.inspect_every <= INSPECT_EVERY {
-        let view = world.view(index);
-        sample_voters(world, index, &view);
-    }
-}
-
-fn sample_voters(world: &mut World, index: usize, view: &[Seen]) {
-    let (now, gone) = (world.now, world.have_left());
-    let node = &mut world.nodes[index];
-    if node.agent.as_ref().is_some_and(|agent| agent.waits()) {
-        node.shadow.doubts(now);
-    }
-    node.sample_electorate(now, view, gone);
 }
 
 /// Checks each member table: it is bounded, has no duplicates and lists the node itself. Tags fit their limit, and
@@ -196,7 +174,6 @@ pub fn inspect(world: &mut World) {
         assert!(known, "{}", world.blame(&format!("{name} lists nodes that never were: {view:?}")));
         let itself = view.iter().find(|seen| seen.name == name);
         let Some(itself) = itself else { panic!("{}", world.blame(&format!("{name} does not list itself"))) };
-        sample_voters(world, index, &view);
         for seen in &view {
             let fits = seen.tags_len <= META_MAX;
             assert!(
@@ -210,15 +187,6 @@ pub fn inspect(world: &mut World) {
         let fine = ["alive", "left"].contains(&itself.state);
         assert!(fine, "{}", world.blame(&format!("{name} shows itself as {}", itself.state)));
     }
-}
-
-/// Returns the members that this node shows as running.
-pub fn alive_in_view(world: &mut World, index: usize) -> Vec<String> {
-    let running = |seen: &Seen| seen.state == "alive" || seen.state == "suspect";
-    let mut alive: Vec<String> =
-        world.view(index).into_iter().filter(running).map(|seen| seen.name).collect();
-    alive.sort_unstable();
-    alive
 }
 
 /// Checks that a member's incarnation never decreases, unless its address has changed.

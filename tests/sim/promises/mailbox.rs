@@ -6,18 +6,34 @@ use std::collections::BTreeMap;
 use picored::delivery::inputs::line::FIRST_FEW;
 use picored::delivery::{Config, Mode, Place};
 use picored::time::Instant;
+use serde::Deserialize;
 
+use super::limits::Obstacle;
+use super::obstacles::first_obstacle;
 use crate::engine::node::Health;
 use crate::engine::outside::Start;
 use crate::engine::told::Told;
 use crate::engine::world::World;
-use crate::judges::excuses::is_excused;
 use crate::{mins, secs};
 
 pub struct Mail {
     pub at: Instant,
     pub by: String,
     pub told: Told,
+}
+
+/// What `status` and `members` say on each running server, by its index.
+type Reports = BTreeMap<usize, Report>;
+
+struct Report {
+    has_quorum: bool,
+    members: Vec<Member>,
+}
+
+#[derive(Deserialize)]
+struct Member {
+    name: String,
+    state: String,
 }
 
 /// The alarm that stands for a subject, its app and its node.
@@ -112,13 +128,23 @@ pub fn keep_open_alarms(world: &mut World) {
 }
 
 /// Judges a cluster that is calm: all its servers see each other, and none is in maintenance.
-pub fn judge(world: &World) {
-    let last = &world.outside.last_words;
+pub fn judge(world: &mut World) {
+    let mut reports = Reports::new();
+    for index in 0..world.nodes.len() {
+        if world.nodes[index].is_running() {
+            let has_quorum = world.ask(index, r#"{"cmd":"status"}"#)["quorum"]["has"] != false;
+            let members = world.ask(index, r#"{"cmd":"members"}"#)["members"].take();
+            let members = serde_json::from_value(members).expect("a list of members");
+            reports.insert(index, Report { has_quorum, members });
+        }
+    }
+
+    let (world, last) = (&*world, &world.outside.last_words);
     let mut truth: BTreeMap<Subject, bool> = last.keys().map(|subject| (subject.clone(), false)).collect();
     for node in &world.nodes {
-        if let Some(agent) = node.agent.as_ref().filter(|_| node.is_running()) {
+        if let Some(report) = reports.get(&node.index) {
             // A server that is gone for good may be half of this node's voters.
-            if agent.waits() {
+            if !report.has_quorum {
                 truth.remove(&("no-quorum".into(), String::new(), node.name.clone()));
             }
             for (app, health) in world.settings.apps.iter().zip(&node.health) {
@@ -130,10 +156,8 @@ pub fn judge(world: &World) {
             }
             continue;
         }
-        let running = world.nodes.iter().filter(|it| it.is_running());
-        let views = running.map(|it| world.view(it.index).into_iter().find(|seen| seen.name == node.name));
-        let has_failed: Vec<bool> =
-            views.map(|seen| seen.is_some_and(|seen| seen.state == "failed")).collect();
+        let is_failed = |member: &Member| member.name == node.name && member.state == "failed";
+        let has_failed = Vec::from_iter(reports.values().map(|report| report.members.iter().any(is_failed)));
         if has_failed.contains(&true) {
             // Nobody knows the state of its apps. If some nodes never saw it or saw it leave, both words are true.
             truth.retain(|(_, _, name), _| *name != node.name);
@@ -142,19 +166,17 @@ pub fn judge(world: &World) {
         }
     }
     add_sites(world, &mut truth);
-    add_spares(world, &mut truth);
+    add_spares(world, &reports, &mut truth);
     for (subject, is_open) in truth {
         let is_wrong = last.get(&subject).is_some_and(|(told, _)| *told) != is_open;
         let mail = world.outside.mails.iter().rfind(|mail| mail.words().iter().any(|word| word.0 == subject));
-        let excuses = [
-            ("sender gone", is_wrong && mail.is_some_and(|mail| world.node(&mail.by).gone_for_good)),
-            ("sender lost its state", is_wrong && mail.is_some_and(|mail| is_forgotten(world, mail))),
-            (
-                "handler cannot try again",
-                is_wrong && subject.0 == "handler-failing" && cannot_retry(world, &subject.2),
-            ),
+        let has_lost_state = |mail: &Mail| world.node(&mail.by).gone_for_good || is_forgotten(world, mail);
+        let is_unproved = subject.0 == "handler-failing" && cannot_retry(world, &subject.2);
+        let facts = [
+            (Obstacle::SenderLostState, is_wrong && mail.is_some_and(has_lost_state)),
+            (Obstacle::TooFewUp, is_wrong && is_unproved),
         ];
-        if !is_excused("last messages about a subject", &excuses) && is_wrong {
+        if first_obstacle("last messages about a subject", &facts).is_none() && is_wrong {
             let what =
                 format!("the alarm {subject:?} should be open: {is_open}\n{}", list(&world.outside.mails));
             panic!("{}", world.blame(&what));
@@ -181,12 +203,12 @@ fn add_sites(world: &World, truth: &mut BTreeMap<Subject, bool>) {
 /// The alarm `spares-low` must be open below the wanted number of spares, and closed from two more on. With `group`, the
 /// failure of a server needs no alarm if the server is out of DNS and healthy servers have all places. A false alarm
 /// remains an error.
-fn add_spares(world: &World, truth: &mut BTreeMap<Subject, bool>) {
+fn add_spares(world: &World, reports: &Reports, truth: &mut BTreeMap<Subject, bool>) {
     let Some(places) = world.settings.backup.as_ref().map(|backup| backup.publish_max) else { return };
     let mut handlers = world.settings.handlers.iter().filter(|mail| mail.mode == Mode::Event);
     let is_grouped = handlers.clone().all(|mail| mail.group.is_some());
     let is_for_people = handlers.any(|mail| mail.group.is_some() || mail.place == Place::OnePerSide);
-    let servers = known_servers(world);
+    let servers = known_servers(reports);
     if servers <= FIRST_FEW || servers <= places || places == 1 || !is_for_people {
         return;
     }
@@ -198,10 +220,7 @@ fn add_spares(world: &World, truth: &mut BTreeMap<Subject, bool>) {
         let is_undecided =
             (wanted..(wanted + 2).min(servers - places)).contains(&healthy.saturating_sub(places));
         // The alarm stays as it is while the site is down, or no node may act.
-        let may_act = world
-            .nodes
-            .iter()
-            .any(|node| node.is_running() && node.agent.as_ref().is_some_and(|agent| !agent.waits()));
+        let may_act = reports.values().any(|report| report.has_quorum);
         if is_undecided || healthy == 0 || !may_act {
             truth.remove(&subject);
         } else {
@@ -224,21 +243,22 @@ fn add_spares(world: &World, truth: &mut BTreeMap<Subject, bool>) {
 }
 
 /// How many servers the running nodes know of, without those that have left. The node that knows the fewest counts.
-fn known_servers(world: &World) -> usize {
-    let running = world.nodes.iter().filter(|node| node.is_running());
-    let counts =
-        running.map(|node| world.view(node.index).iter().filter(|seen| seen.state != "left").count());
-    counts.min().unwrap_or(0)
+fn known_servers(reports: &Reports) -> usize {
+    let count = |report: &Report| report.members.iter().filter(|member| member.state != "left").count();
+    reports.values().map(count).min().unwrap_or(0)
 }
 
 /// Whether a local job of the node has never succeeded, and has nothing to publish because too few servers are up. The
 /// alarm about its failures is then still true.
 fn cannot_retry(world: &World, name: &str) -> bool {
-    let Some(agent) = &world.node(name).agent else { return false };
-    agent.delivery().jobs().any(|(config, job)| {
-        let has_only_failed = job.record().published.is_none() && job.record().newest_run().is_some();
-        let has_too_few = world.good(&job.app).len() < world.settings.needed(world.nodes.len());
-        !config.place.is_one() && has_only_failed && has_too_few
+    let mut local = world.settings.handlers.iter().filter(|handler| handler.place == Place::All);
+    local.any(|handler| {
+        world.settings.apps.iter().any(|app| {
+            let key = (name.to_owned(), handler.name.to_string(), app.clone());
+            let knows_no_success =
+                !world.outside.own.contains_key(&key) || world.node(name).lost_state_at.is_some();
+            knows_no_success && world.good(app).len() < world.settings.needed(world.nodes.len())
+        })
     })
 }
 
