@@ -140,6 +140,18 @@ impl Schedule {
         if now < self.next_deadline() {
             return None;
         }
+        let has_slept = self.has_slept(now);
+        let step = self.take_due_step(now, failures_count);
+        self.streak.is_outdated |= has_slept;
+        step
+    }
+
+    /// Whether the process or its machine was stopped for so long that the results so far say nothing about the app.
+    fn has_slept(&self, now: Instant) -> bool {
+        now.since(self.next_deadline()) >= OUTDATED_AFTER
+    }
+
+    fn take_due_step(&mut self, now: Instant, failures_count: bool) -> Option<Step> {
         match self.phase {
             RunPhase::Waiting { .. } => {
                 let limit = self.patience.time_limit(now, &self.config, &self.streak, &self.score);
@@ -180,6 +192,7 @@ impl Schedule {
     /// Handles the end of a run. After [`Step::Abort`] the outcome is ignored, because the timeout was already
     /// counted.
     pub fn handle_report(&mut self, now: Instant, outcome: Outcome, failures_count: bool) {
+        let has_slept = self.has_slept(now);
         if let RunPhase::Running { started, pace, .. } = self.phase
             && outcome.passed()
         {
@@ -210,6 +223,7 @@ impl Schedule {
                 self.phase = RunPhase::Waiting { run_at: next_at.max(now) };
             }
         }
+        self.streak.is_outdated |= has_slept;
     }
 
     /// Whether to retry the run instead of counting it. That is done once, for an error response that would take the
@@ -277,6 +291,8 @@ fn bounded(config: &CheckConfig) -> CheckConfig {
 
 /// The first run of a check comes within this time.
 const FIRST_RUN_WITHIN: Duration = Duration::from_secs(1);
+/// A pause of picored outdates its results after this time. The peers have removed a suspended server by then.
+const OUTDATED_AFTER: Duration = Duration::from_secs(30);
 /// The time between TERM and KILL.
 const KILL_AFTER: Duration = Duration::from_secs(2);
 /// The shortest interval. Zero would cause a busy loop.

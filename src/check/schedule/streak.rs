@@ -24,6 +24,9 @@ pub(super) struct Streak {
     pub(super) passes: u16,
     /// Failures in a row.
     pub(super) fails: u16,
+    /// Set after a long pause of picored, until the next result. If that is a failure, the check goes down at once, before the
+    /// peers publish this server again.
+    pub(super) is_outdated: bool,
     /// Since when the check could not be started. That counts as a failure only after [`UNTRIED_MAX`].
     pub(super) untried_since: Option<Instant>,
     /// An upper limit on the interval until the check is up for the first time, so that a check with a long interval
@@ -37,6 +40,7 @@ impl Default for Streak {
             state: AppState::Unknown,
             passes: 0,
             fails: 0,
+            is_outdated: false,
             untried_since: None,
             startup_interval: Some(STARTUP_INTERVAL_FIRST),
         }
@@ -58,6 +62,9 @@ impl Streak {
         }
 
         self.untried_since = None;
+        if core::mem::take(&mut self.is_outdated) {
+            self.fails = self.fails.max(config.fall - 1);
+        }
         if outcome.passed() {
             self.add_pass(config);
         } else if failures_count {

@@ -55,6 +55,37 @@ fn a_streak_broken_by_one_pass_starts_again() {
 }
 
 #[test]
+fn the_first_failure_after_a_long_pause_takes_the_check_down() {
+    use AppState::{Down, Up};
+    // The pause falls between two runs or into one, which has then passed or timed out.
+    for (pause, in_run, outcomes, expected) in [
+        (60, None, "F", Down),
+        (60, None, "PFF", Up),
+        (60, Some(true), "F", Down),
+        (60, Some(false), "", Up),
+        (60, Some(false), "F", Down),
+        (20, None, "FF", Up),
+    ] {
+        let mut check = schedule(tcp());
+        run(&mut check, "PP");
+        if in_run.is_some() {
+            start(&mut check);
+        }
+
+        let awake_at = check.next_deadline() + Duration::from_secs(pause);
+        let mut outcomes = outcomes.chars();
+        if in_run == Some(true) {
+            check.handle_report(awake_at, pass(), true);
+        } else if check.handle_timeout(awake_at, true) == Some(Step::Start) {
+            check.handle_report(awake_at, if outcomes.next() == Some('P') { pass() } else { fail() }, true);
+        }
+        run(&mut check, outcomes.as_str());
+
+        assert_eq!(check.state(), expected, "{pause} {in_run:?}");
+    }
+}
+
+#[test]
 fn the_first_run_is_early_and_the_next_ones_are_an_interval_apart() {
     let mut firsts = Vec::new();
     for seed in 0..50 {
