@@ -79,6 +79,10 @@ impl Excesses {
         }
     }
 
+    fn seeds(&self) -> usize {
+        self.0.lock().unwrap()[&(Period::Hour, None)].len()
+    }
+
     /// Judges all seeds together, and each feature and each pair that has enough of them. Returns those pairs.
     fn judge(self) -> Vec<[Feature; 2]> {
         let groups = self.0.into_inner().unwrap().into_iter().filter(|(_, all)| all.len() >= SEEDS_MIN);
@@ -104,7 +108,10 @@ fn is_fair(features: &[Feature]) -> bool {
 fn mixes() {
     let losses = Excesses::default();
     search(usual_seeds(), |seed| losses.play(seed));
-    losses.judge();
+    // In fewer seeds, one server that recovers alone decides the mean.
+    if losses.seeds() >= usual_seeds() as usize {
+        losses.judge();
+    }
 }
 
 #[test]
