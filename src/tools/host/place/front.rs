@@ -62,7 +62,7 @@ fn find_directly(addr: SocketAddr, known: &[&str]) -> Front {
     // A busy server's table can change while it is read, and then lacks a line. So each network is searched twice.
     let networks = networks(known);
     let mut twice = networks.iter().chain(&networks);
-    let found = twice.find_map(|processes| listener(processes, own_end));
+    let found = twice.find_map(|processes| listener(processes, own_end, addr));
     found.map_or(Front::Hidden, Front::Found)
 }
 
@@ -83,24 +83,35 @@ fn networks(known: &[&str]) -> Vec<Vec<Process>> {
     networks.into_values().collect()
 }
 
-/// Finds the one of these processes that listens for our connection from `own_end`. They all share one network namespace.
-fn listener(processes: &[Process], own_end: SocketAddr) -> Option<FrontListener> {
+/// Finds the one of these processes that listens for our connection from `own_end` to `addr`. They all share one network
+/// namespace.
+fn listener(processes: &[Process], own_end: SocketAddr, addr: SocketAddr) -> Option<FrontListener> {
     // The processes all see the same table of sockets, so it is read from any that is still there.
     let any_process = processes.iter().find(|process| process.path("net/tcp").exists())?;
-    let (mut listeners, accepted): (Vec<_>, Vec<_>) = tcp_sockets(any_process)
-        .filter(|socket| socket.is_listening || socket.remote == own_end)
+    let socket = listening_socket(tcp_sockets(any_process), own_end, addr)?;
+
+    let process = processes.iter().find(|process| holds(process, &socket))?.clone().master();
+    Some(FrontListener { place: process.place().ok()?, process, port: socket.local.port() })
+}
+
+/// The socket that has taken our connection from `own_end` to `addr`.
+fn listening_socket(
+    sockets: impl Iterator<Item = Socket>,
+    own_end: SocketAddr,
+    addr: SocketAddr,
+) -> Option<Socket> {
+    let (mut listeners, accepted): (Vec<_>, Vec<_>) = sockets
+        .filter(|socket| socket.is_listening || (socket.remote == own_end && !socket.has_ended))
         .partition(|socket| socket.is_listening);
 
-    // The server's end of our connection. It shows the real address and port, after any NAT.
-    let other_end = accepted.first()?.local;
+    // The server's end of our connection. It shows the real address and port, after any NAT. The kernel may give our
+    // port to a connection to another address, too.
+    let other_end = accepted.iter().map(|socket| socket.local).min_by_key(|local| *local != addr)?;
     let takes_any =
         |socket: &Socket| socket.local.ip().is_unspecified() && socket.local.port() == other_end.port();
     listeners.retain(|socket| socket.local == other_end || takes_any(socket));
     // `false` sorts first: like the kernel, this prefers a socket for the exact address to one for any address.
-    let socket = listeners.into_iter().min_by_key(takes_any)?;
-
-    let process = processes.iter().find(|process| holds(process, &socket))?.clone().master();
-    Some(FrontListener { place: process.place().ok()?, process, port: other_end.port() })
+    listeners.into_iter().min_by_key(takes_any)
 }
 
 /// Whether the process has this socket open.
@@ -121,6 +132,27 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
+
+    #[test]
+    fn another_connection_from_the_same_port_does_not_mislead() {
+        let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        let socket = |local, remote, has_ended| Socket {
+            local: at(local),
+            remote: at(remote),
+            is_listening: remote == 0,
+            has_ended,
+            inode: 0,
+            drops: 0,
+        };
+        let found = |has_other_ended, requested| {
+            let other = [socket(3000, 0, false), socket(3000, 50_000, has_other_ended)];
+            let ours = [socket(80, 0, false), socket(80, 50_000, false)];
+            listening_socket(other.into_iter().chain(ours), at(50_000), at(requested)).map(|it| it.local)
+        };
+
+        assert_eq!(found(false, 80), Some(at(80)));
+        assert_eq!(found(true, 8080), Some(at(80)), "behind NAT");
+    }
 
     #[test]
     fn the_process_that_takes_a_connection_is_found() {

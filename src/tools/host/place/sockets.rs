@@ -7,12 +7,15 @@ use std::path::Path;
 
 /// The state of a listening TCP socket.
 const LISTENING: &str = "0A";
+/// The state in which a connection stays in the table for a minute after its end.
+const TIME_WAIT: &str = "06";
 
 /// One line of a table.
 pub struct Socket {
     pub local: SocketAddr,
     pub remote: SocketAddr,
     pub is_listening: bool,
+    pub has_ended: bool,
     /// The number by which a process's descriptor refers to the socket, as in `socket:[1234]`.
     pub inode: u64,
     /// The number of datagrams that the socket had no room for. It has no meaning for TCP.
@@ -33,6 +36,7 @@ impl Socket {
             local: address(local)?,
             remote: address(remote)?,
             is_listening: state == LISTENING,
+            has_ended: state == TIME_WAIT,
             inode: inode.parse().ok()?,
             // The tables for UDP and raw sockets have this in their 13th column.
             drops: fields.get(12).and_then(|drops| drops.parse().ok()).unwrap_or(0),
