@@ -35,6 +35,7 @@ pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnA
         is_forced: delivery.jobs_of(own.name()).any(|(_, job)| job.is_forced(now)),
         published: own.published(delivery),
         shared_set: shared.map(Record::addresses),
+        doubtful: shared.map(|record| &record.doubtful[..]).unwrap_or_default(),
         // The addresses that may be in DNS now.
         incumbents: shared.and_then(Record::possibly_published),
         // The desired set of the last pass in which this node could act.

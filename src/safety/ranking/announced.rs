@@ -115,6 +115,7 @@ impl Instance {
             fault: None,
             is_behind: false,
             is_published: false,
+            is_in_doubt: false,
             has_just_vanished: false,
             probe: Probe::Failed,
             is_only_open: false,

@@ -64,6 +64,7 @@ impl Ranking<'_> {
             // Its tags are too long for gossip and do not arrive, so only a probe can tell whether it serves.
             announced.untried = Some(Untried::TagsMissing);
         }
+        announced.is_in_doubt = announced.is_in(self.doubtful);
         let probed = (self.probed)(&announced);
         let tagged = core::mem::take(&mut announced.addrs).into_vec();
         let addrs = self.addresses_of(&announced, tagged, probed);

@@ -67,6 +67,8 @@ pub struct Instance {
     pub(in crate::safety) is_behind: bool,
     /// Some handler may have published the server.
     pub(in crate::safety) is_published: bool,
+    /// A run may have added or removed the server, and its outcome is unknown. The next run cannot leave it as it is.
+    pub(in crate::safety) is_in_doubt: bool,
     /// The server's node failed less than `node_down_after` ago.
     pub(in crate::safety) has_just_vanished: bool,
     /// The result of the verify rule's probe. It matters while the server's own node does not check the app.
@@ -182,10 +184,10 @@ impl Instance {
 /// Servers that only a probe can judge.
 impl Instance {
     /// Whether only a probe can tell if it serves: its node failed or cannot start a check, while the app was neither
-    /// down nor in maintenance.
+    /// down nor in maintenance. So it is, too, while a server that is in doubt has no check result yet.
     pub fn may_still_serve(&self) -> bool {
-        (self.member == State::Dead || (self.member.is_running() && self.untried.is_some()))
-            && self.may_be_up()
+        let is_unchecked = self.untried.is_some() || (self.is_in_doubt && self.awaits_check());
+        (self.member == State::Dead || (self.member.is_running() && is_unchecked)) && self.may_be_up()
     }
 
     /// Whether the verify rule keeps it in DNS: it is published, supplies no check results, and answers the probe.

@@ -4,6 +4,8 @@
 
 use super::choice::Chooser;
 use super::instance::{Addressing, Instance};
+use super::need::can_do_without;
+use super::verdict::Verdict;
 use crate::safety::addresses::{self, Address, sorted, union};
 use crate::safety::{AllDown, MinUp, Reason};
 
@@ -36,7 +38,10 @@ impl Chooser<'_> {
             // While no server at all is up, publish those that fail in the least bad way.
             AllDown::Best => match self.best_rank().filter(|_| good == 0 && !undecided) {
                 Some(set) => (Some(set), Reason::BestRank),
-                None => keep(set),
+                None => {
+                    let (kept, reason) = keep(set);
+                    (kept.map(|kept| self.without_doubtful_dead(&kept)), reason)
+                }
             },
             AllDown::Keep | AllDown::All => keep(set),
             AllDown::Empty | AllDown::Fallback(_) if undecided => keep(&[]),
@@ -47,6 +52,18 @@ impl Chooser<'_> {
                 (Some(sorted(list.collect())), Reason::Fallback { good, needed })
             }
         }
+    }
+
+    /// Case `doubt-dead`: to keep a dead server that is in doubt may add it. So it goes if enough others in `set` pass
+    /// their checks again.
+    fn without_doubtful_dead(&self, set: &[Address]) -> Vec<Address> {
+        let recovers = |other: &Instance| other.is_recovering() && other.is_in(set);
+        let goes = |server: &Instance| {
+            server.is_in_doubt
+                && server.verdict() == Verdict::Dead
+                && can_do_without(server, self.instances, self.policy, &recovers)
+        };
+        addresses::difference(set, &self.addresses_of(&goes))
     }
 
     /// Returns `set` without the *lost* addresses, at which their servers say that they can no longer be reached. Returns

@@ -81,8 +81,9 @@ pub struct Ranking<'a> {
     pub published: Option<Addresses>,
     /// The addresses that the app's first shared job has published.
     pub shared_set: Option<&'a [Address]>,
-    /// `shared_set`, plus the addresses for which it is unknown whether that job has published them. If `publish_max`
-    /// limits the set, these servers are preferred to equally good ones.
+    /// The addresses for which it is unknown whether that job has published them.
+    pub doubtful: &'a [Address],
+    /// `shared_set` and `doubtful`. If `publish_max` limits the set, these servers are preferred to equally good ones.
     pub incumbents: Option<Addresses>,
     /// The last desired set.
     pub last: Option<Addresses>,

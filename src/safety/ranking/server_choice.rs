@@ -63,6 +63,12 @@ impl Chooser<'_> {
             (State::Alive | State::Suspect, AppState::Unknown) if instance.untried.is_some() => {
                 self.choose_untried(instance)
             }
+            // Case `doubt-pending`: to hold a server that is in doubt may add it, so it must not fail its probe.
+            (State::Alive | State::Suspect, AppState::Unknown)
+                if instance.is_in_doubt && instance.probe == Probe::Failed =>
+            {
+                Choice::Remove
+            }
             (State::Alive | State::Suspect, AppState::Unknown) => {
                 Choice::Hold(Reason::NoResultYet { node: instance.node.clone() }, None)
             }

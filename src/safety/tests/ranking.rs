@@ -71,6 +71,7 @@ fn member(number: u8, text: &str) -> Member {
             ("unheard", _) => member.heard = false,
             ("joined", _) => member.since = at(95),
             ("moved", _) => member.seen_at = Some(ip(77)),
+            ("doubtful", _) => {}
             ("answers" | "open" | "unreachable" | "lately" | "forgotten" | "no-app" | "no-text", _) => {}
             _ => panic!("unknown word {word}"),
         }
@@ -107,6 +108,7 @@ impl Node {
         }
 
         let published = Some(those("+")).filter(|set| !set.is_empty());
+        let doubtful = those("doubtful");
         let job = Job {
             handler: "dns",
             scope: Scope::Local,
@@ -130,6 +132,7 @@ impl Node {
             is_forced: false,
             published: published.clone(),
             shared_set: published.as_deref(),
+            doubtful: &doubtful,
             incumbents: published.clone(),
             last: published.clone(),
             unreachable: those("unreachable").iter().map(|address| address.node.clone()).collect(),
@@ -163,6 +166,18 @@ fn a_server_without_a_current_result_is_not_added_and_delays_the_first_run() {
     node().expect("+up, up unheard", &[1]);
     node().expect("+up release=2, up joined, up", &[1, 3]);
     node().expect("up, unknown", &[]);
+}
+
+#[test]
+fn an_address_that_a_run_may_have_removed_is_not_written_again_unless_it_may_serve() {
+    node().expect("+up, +unknown", &[1, 2]);
+    node().expect("+up, +unknown doubtful", &[1]);
+    node().expect("+up, +unknown doubtful answers", &[1, 2]);
+    node().expect("+unknown doubtful", &[1]);
+
+    node().expect("+down l=passing, +up dead", &[1, 2]);
+    node().expect("+down l=passing, +up dead doubtful", &[1]);
+    node().expect("+down, +up dead doubtful", &[1, 2]);
 }
 
 #[test]
