@@ -484,6 +484,11 @@ impl Settings {
         matches!(self.all_down, AllDown::Empty | AllDown::Fallback(_))
     }
 
+    /// Whether one server is enough, and the least bad ones are published while none is up.
+    pub fn keeps_the_best(&self) -> bool {
+        self.all_down == AllDown::Best && self.min_up == MinUp::Count(1)
+    }
+
     pub fn withdraws_self(&self) -> bool {
         self.on_no_quorum == OnNoQuorum::WithdrawSelf
     }

@@ -11,6 +11,8 @@ use crate::{hours, mins, secs};
 pub const REPAIR: Duration = secs(90);
 /// A server that has served well for this long is not removed, unless a better one replaces it.
 pub const SERVED_WELL: Duration = mins(2);
+/// A server that serves again has passed a check after this time, and the others have heard of it.
+pub const RECOVERY_SEEN: Duration = secs(15);
 /// A server ranks below the others for this long after a fault: its longest hold, and a margin.
 pub const FAULT_REMEMBERED: Duration = mins(15);
 /// The same after an overload, through which a slow server may be kept for four hours.

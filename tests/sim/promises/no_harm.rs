@@ -4,10 +4,13 @@
 //! A run may end long after it has begun, so it is judged by what was true at its beginning.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use picored::time::Instant;
 
-use super::limits::{FAULT_REMEMBERED, LOSS_HEAVY, OVERLOAD_REMEMBERED, Obstacle, REPAIR, SERVED_WELL};
+use super::limits::{
+    FAULT_REMEMBERED, LOSS_HEAVY, OVERLOAD_REMEMBERED, Obstacle, RECOVERY_SEEN, REPAIR, SERVED_WELL,
+};
 use super::obstacles::first_obstacle;
 use crate::engine::node::{Health, Node};
 use crate::engine::outside::Write;
@@ -75,9 +78,13 @@ impl Case<'_> {
         self.world.nodes.iter().filter(|node| self.write.addrs.iter().any(|addr| node.had(*addr)))
     }
 
-    /// Whether the server has served well for two minutes, and the writer could see that.
     fn has_served_well(&self, server: &Node) -> bool {
-        let (world, since) = (self.world, self.write.began - SERVED_WELL);
+        self.has_served_for(server, SERVED_WELL)
+    }
+
+    /// Whether the server has served well for this long, and the writer could see that.
+    fn has_served_for(&self, server: &Node, time: Duration) -> bool {
+        let (world, since) = (self.world, self.write.began - time);
         let link = world.watch.contacts.link(self.writer.index, server.index);
         let is_heard = link.is_up && link.since <= since;
         let is_reached = self.settings.verify && link.has_path_since.is_some_and(|at| at <= since);
@@ -136,7 +143,12 @@ impl Case<'_> {
         let Some(server) = self.world.owner_of(addr).filter(|owner| self.is_long_dead(owner)) else {
             return true;
         };
-        if !self.staying().any(|other| self.has_served_well(other)) || !self.are_enough_up() {
+        // Between servers that are off or fail, the operator's `all_down` decides.
+        let is_beside_well = self.staying().any(|other| self.has_served_well(other)) && self.are_enough_up();
+        let is_off_beside_recovered = !server.powered
+            && self.settings.keeps_the_best()
+            && self.staying().any(|other| self.has_served_for(other, RECOVERY_SEEN));
+        if !is_beside_well && !is_off_beside_recovered {
             return true;
         }
 
