@@ -186,6 +186,12 @@ impl Machine {
         self.run(script).trim_end().into()
     }
 
+    /// Stops cron, and waits for its jobs. One that has just begun would start picored again.
+    pub fn stop_cron(&self) {
+        self.try_run("pkill -ox cron");
+        wait_for("cron's jobs to end", || (!self.try_run("pgrep -x cron")).then_some(()));
+    }
+
     /// Reloads `nginx` or `apache2`, and waits until its old workers have ended. Until then, they may take a request.
     pub fn reload(&self, web_server: &str) {
         let workers = wait_for("the web server's workers", || {

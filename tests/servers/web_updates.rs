@@ -16,7 +16,6 @@ if [ "$1" = -c ] && [ -e /conflict ] && grep -q 7340032 /etc/picored-web/*.conf;
 exec /usr/sbin/nginx "$@"
 "#;
 const DIGEST: &str = "cd /etc; find picored-web picored-acme -type f ! -name '.*' | sort | xargs md5sum";
-const STOP: &str = "kill $(cat /run/crond.pid); picored stop";
 
 #[test]
 fn new_files_are_written_and_the_operator_is_asked_to_reload() {
@@ -201,7 +200,8 @@ fn only_a_proof_counts_without_a_lease(pair: &Pair) {
     use_certificate("invalid.pem");
     within(120, "the lease", || is_trusted() == [true; 2]);
 
-    par1.run(STOP);
+    par1.stop_cron();
+    par1.run("picored stop");
     within(60, "the end of the lease", || is_trusted() == [false; 2]);
     assert!(pair.believes(FRA1, "par1", &with_secret(&secret)));
     assert!(!pair.believes(FRA1, "desk", &with_secret(&secret)));

@@ -115,16 +115,19 @@ fn follows_a_member(proxy: Proxy) {
         let curl = format!(
             "curl -skm 20 -H 'Picored-Step: {step}' {claim} --connect-to ::{FRA1}: https://www.example.com/"
         );
-        par1.run(&curl).contains("serves 192.0.2.9")
+        // A request may fail while the proxy takes the change, which shows nothing.
+        let (code, page) = par1.code(&curl);
+        (code == 0).then(|| page.contains("serves 192.0.2.9"))
     };
     par1.try_run("umount /usr/bin/curl");
     for server in [par1, fra1] {
-        within(120, "the lease", || has_lease() && is_believed());
+        within(120, "the lease", || has_lease() && is_believed() == Some(true));
         wait_until_relayed(fra1, par1);
         stage.wait_for_hand_over("on");
 
-        server.run("kill $(cat /run/crond.pid); picored stop");
-        within(120, "the end of the lease", || !has_lease() && !is_believed());
+        server.stop_cron();
+        server.run("picored stop");
+        within(120, "the end of the lease", || !has_lease() && is_believed() == Some(false));
         wait_until_relayed(fra1, par1);
         server.run("cron; picored run --cron");
     }
@@ -225,7 +228,8 @@ fn all_that_the_page_promises(stage: &Stage, own_part: fn(&Stage)) {
 /// The daemons are stopped meanwhile. They would take so many restarts in a minute for an overload of both servers.
 fn twelve_renewals_work(stage: &Stage) {
     for name in stage.names() {
-        stage.at(name).run("pkill -x cron; picored stop");
+        stage.at(name).stop_cron();
+        stage.at(name).run("picored stop");
     }
     for name in ["fra1", "par1"].repeat(6) {
         assert_eq!(site::dns(stage.at("desk")), [PAR1, FRA1]);
@@ -244,7 +248,8 @@ fn everything_survives_a_new_container_and_a_boot(stage: &Stage) {
     stage.install(stage.at("par1"));
     compose(fra1, "up -d");
 
-    fra1.run("pkill -x cron; pkill -9 -x picored; rm -r /run/picored-web");
+    fra1.stop_cron();
+    fra1.run("pkill -9 -x picored; rm -r /run/picored-web");
     fra1.start_docker();
     stage.wait_for_own_page(fra1);
     fra1.run("cron; picored run --cron");

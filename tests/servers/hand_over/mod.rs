@@ -295,7 +295,8 @@ fn a_bad_peer_is_passed_over(sites: &Sites) {
 /// One check that has met a reload must leave no mark behind.
 fn kill_picored(sites: &Sites) {
     for server in SERVERS {
-        sites.at(server).run("pkill -x cron; pkill -9 -x picored; rm -f /var/lib/picored-web/apps/*/pass");
+        sites.at(server).stop_cron();
+        sites.at(server).run("pkill -9 -x picored; rm -f /var/lib/picored-web/apps/*/pass");
     }
 }
 

@@ -70,7 +70,8 @@ fn a_peer_on_which_only_picored_has_stopped_finishes_its_answers() {
     thread::scope(|scope| {
         let under_way = scope.spawn(|| ask(&sites, "/last?slow=par1", "-d a=1"));
         wait_for_requests(&sites, 1);
-        sites.at("par1").run("pkill -x cron; pkill -9 -x picored");
+        sites.at("par1").stop_cron();
+        sites.at("par1").run("pkill -9 -x picored");
         under_way.join().expect("it ends").assert_from("par1", Duration::MAX);
     });
 }

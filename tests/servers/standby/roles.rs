@@ -62,7 +62,8 @@ fn gitea_loses_nothing_in_a_failover_a_promotion_a_restart_and_on_the_way_back()
 
     // A check that saw the change of application would make the later stop a relapse, after which a primary waits for long.
     for server in [par1, fra1] {
-        server.run("pkill -x cron; picored stop");
+        server.stop_cron();
+        server.run("picored stop");
     }
     for server in [fra1, par1] {
         server.show(GITEA.as_ref(), "/srv/gitea");
