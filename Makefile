@@ -5,7 +5,7 @@ PREFIX ?= /usr/local
 SEEDS ?= 1000
 SECONDS ?= 60
 MINUTES ?= 60
-check test test-share test-rest test-long yardstick search picture quick handlers certificates systemd systems interop acceptance soak \
+check test test-share proof test-long yardstick search picture quick handlers servers certificates systemd systems interop acceptance soak \
 supervision arm rss: \
 	export RUSTC_WRAPPER ?= $(CURDIR)/scripts/dev/rustc-for-tests
 .DEFAULT_GOAL := all
@@ -19,15 +19,14 @@ demo: ## show a DNS failover on three test servers (EMBEDDED=1: without BIND and
 	@ln -sf picored target/demo/picored-dns
 	@scripts/dev/demo
 
-# `make test test-rest` runs both in one schedule, in which the simulator uses the time that the others wait.
-test: ## run the unit tests, and a failover with real sshd, nginx and BIND (see tests/README.md)
-ifeq ($(filter test-rest,$(MAKECMDGOALS)),)
+test: ## run the unit tests, and a failover with real sshd, nginx and BIND
 	@scripts/dev/setup build
 	@scripts/dev/test
-else
+
+proof: ## run the lints, the simulator, and a test with each real program, in an hour (see tests/README.md)
 	@scripts/dev/setup test
-	@scripts/dev/test --all
-endif
+	@scripts/dev/setup check
+	@CI=true scripts/dev/test --proof
 
 help: ## print this list
 	@sed -n -e 's/^##@ \(.*\)/\n\1/p' -e 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
@@ -59,28 +58,17 @@ install: ## install on this machine (DESTDIR=, PREFIX=/usr/local); scripts/insta
 
 check: ## check formatting and lint Rust, shell and Python; run it before every commit
 	@scripts/dev/setup check
-	scripts/dev/lint
-	scripts/lib/licenses | cmp - LICENSE-THIRD-PARTY
-	cargo fmt --check
-	cargo clippy --all-targets --locked -- -D warnings
-	cargo clippy --test '*' --locked -- -D warnings
+	@scripts/dev/check
 	cargo test --locked --test tidy
-	scripts/dev/mutants --check
 
 quick: ## run the tests that need no other programs and no waiting
 	@scripts/dev/setup build
 	@SEEDS=1 scripts/dev/test --lib --test tidy --test formats --test fuzz --test bounds --test sim \
 		-- --skip behaviour::
 
-test-share: ## run what CI adds to make test: upgrades, the simulator, and this commit's share of the rest (SHARE=3: another)
+test-share: ## run what CI adds to make test: upgrades, the simulator, and this commit's share of the proof (SHARE=3: another)
 	@scripts/dev/setup test
 	@scripts/dev/test --share $(SHARE)
-
-test-rest: ## run all shares
-ifeq ($(filter test,$(MAKECMDGOALS)),)
-	@scripts/dev/setup test
-	@scripts/dev/test --rest
-endif
 
 test-all: ## run the tests for a release, in over three hours (PARTS="arm systemd": only those targets)
 	@scripts/dev/test-all $(PARTS)
@@ -90,6 +78,11 @@ test-all: ## run the tests for a release, in over three hours (PARTS="arm system
 handlers: ## test the shipped handlers
 	@scripts/dev/setup test
 	@scripts/dev/test --test handlers
+
+servers: ## test install, deploy, the hand-over and the standby on test servers (ONLY=standby:: for one part)
+	@scripts/dev/setup test
+	@scripts/dev/static
+	@scripts/dev/test --test servers -- $(ONLY)
 
 acceptance: ## test what happens to DNS records when links are cut and servers die
 	@scripts/dev/setup test
@@ -211,4 +204,4 @@ picture: ## take the manual's picture of the status page again
 	@scripts/dev/setup test
 	@cargo test --locked --test handlers picture:: -- --ignored
 
-.PHONY: all demo test test-share test-rest test-all test-long yardstick yardstick search picture quick handlers certificates systemd systems interop acceptance soak supervision arm check sim fuzz static dist rss hot churn scale bench failover visitors many pool providers install help
+.PHONY: all demo test test-share proof test-all test-long yardstick search picture quick handlers servers certificates systemd systems interop acceptance soak supervision arm check sim fuzz static dist rss hot churn scale bench failover visitors many pool providers install help

@@ -66,7 +66,7 @@ fn the_tiers_and_the_shares_together_have_each_test_once() {
     let shares = BTreeSet::from_iter(commits.flat_map(|commit| tiers(&["--share-of", &commit], "")));
 
     let mut left = all.clone();
-    let fixed = ["test", "ci", "sim", "interop"].map(String::from);
+    let fixed = ["test", "ci", "servers", "sim", "interop"].map(String::from);
     for tier in fixed.into_iter().chain(shares.iter().map(|share| format!("share-{share}"))) {
         let chosen = tiers(&[&tier], &input);
         assert!(!chosen.is_empty(), "{tier} has no test");
@@ -77,7 +77,7 @@ fn the_tiers_and_the_shares_together_have_each_test_once() {
     assert!(left.is_empty(), "no target runs {left:#?}");
 
     // Each of these targets runs its whole suite, and no other.
-    for suite in ["sim", "interop"] {
+    for suite in ["servers", "sim", "interop"] {
         assert!(tiers(&[suite], &input).iter().all(|test| test.starts_with(&format!("{suite} "))));
     }
 }

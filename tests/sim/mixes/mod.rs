@@ -215,7 +215,7 @@ fn a_lasting_overload_does_not_keep_going_round_the_backups() {
     });
 }
 
-/// `make test-rest` has only this part of the search.
+/// CI has only this part of the search, because it leaves the yardstick out.
 #[test]
 fn every_ninth_pair() {
     for_seeds(24, |seed| {
