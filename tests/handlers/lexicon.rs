@@ -267,7 +267,8 @@ fn a_library_that_freezes_or_dies_ends_the_run_in_time() {
         [(19, "2", "no answer within DNS_TIMEOUT (2 s)"), (9, "60", "Python has ended")]
     {
         let folder = Folder::public();
-        folder.write("lexicon.py", &format!("import os\nos.kill(os.getpid(), {signal})\n"));
+        // A signal to the whole process would go to its main thread, and this thread would run on for a moment.
+        folder.write("lexicon.py", &format!("import signal\nsignal.raise_signal({signal})\n"));
         let run = run(DEBIAN, "vultr", "192.0.2.1").env("PYTHONPATH", folder.path.to_str().expect("UTF-8"));
         run.env("DNS_TIMEOUT", secs).ends_with(75).says(why);
     }
