@@ -481,3 +481,17 @@ fn no_tag_exceeds_the_size_that_the_configuration_check_assumes() {
     assert_eq!(keys, ["h.dns.web", "h.mail"]);
     assert_eq!(tags.first().map(|(_, value)| value.len()), Some("r:4000000000:ffffffff".len()));
 }
+
+#[test]
+fn a_node_without_quorum_withdraws_only_while_it_sees_no_runner() {
+    let mut scene = Scene::new(config(Mode::Sync, Place::One)).other("par1", &[]);
+    scene.may_act = Err(Reason::MissingServes { node: "n3".into() });
+    scene.peer_publishes("par1", 1, &[1, 2]);
+    scene.withdraw = Some(vec![2]);
+    scene.run_for(secs(60));
+    assert_eq!(scene.runs(), []);
+
+    scene.tag("par1", &[("h.dns.web", &format!("n:1:{}", goal_hash(&[1, 2])))]);
+    scene.run_for(secs(10));
+    assert_eq!(env(&scene.only_run().1, "PICORED_UP_ADDRS"), "192.0.2.2");
+}

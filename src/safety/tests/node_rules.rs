@@ -98,6 +98,7 @@ struct Scene {
     expected: Vec<Box<str>>,
     targets: Vec<Box<str>>,
     no_record: bool,
+    suspect: &'static str,
     /// Which node took over whose address, and when the old one failed.
     successors: Vec<(Rc<str>, Rc<str>, u64)>,
 }
@@ -126,7 +127,8 @@ impl Scene {
             .map(|(name, alive, left)| {
                 let replaced_by = self.successors.iter().find(|(_, old, _)| old == name);
                 let replaced_by = replaced_by.map(|(new, _, since)| (new, at(*since)));
-                Voter { name, alive: *alive, suspect: false, left: *left, since: Instant::ZERO, replaced_by }
+                let suspect = **name == *self.suspect;
+                Voter { name, alive: *alive, suspect, left: *left, since: Instant::ZERO, replaced_by }
             })
             .collect();
         let expected = &[&self.expected[..], &self.targets].concat();
@@ -212,6 +214,17 @@ fn servers_that_are_renamed_one_after_another_keep_their_votes() {
     scene.sees(0, "ABC");
     scene.sees(60, "ABC");
     assert_eq!(scene.counts(1_000, "Abc"), (1, 3));
+}
+
+#[test]
+fn a_majority_that_depends_on_a_suspect_never_changes_the_voters() {
+    let mut scene = Scene::default();
+    scene.sees(0, "ABCDE");
+    scene.sees(60, "ABCDE");
+    scene.suspect = "c";
+    for now in [100, 5_000] {
+        assert_eq!(scene.counts(now, "ABCde"), (3, 5));
+    }
 }
 
 #[test]

@@ -286,6 +286,19 @@ fn no_rule_for_a_site_without_servers_publishes_a_lost_address() {
 }
 
 #[test]
+fn no_run_is_made_just_to_remove_a_lost_address() {
+    let mut node = node();
+    node.policy.all_down = AllDown::Keep;
+    assert_eq!(node.rank("+down q=unreachable, +down").overall.desired, None);
+}
+
+#[test]
+fn a_backup_that_is_well_replaces_an_impaired_primary() {
+    with_primary().expect("+up, up", &[1]);
+    with_primary().expect("+up q=slow s=kept, up", &[2]);
+}
+
+#[test]
 fn an_open_port_keeps_its_server_but_replaces_no_other() {
     node().expect("+down, +up dead answers", &[2]);
     node().expect("+down, down, +up dead open", &[1, 2, 3]);
