@@ -41,7 +41,9 @@ pub fn judge_start(world: &World, by: &Node, told: &Told) {
     for owner in world.nodes.iter().filter(|_| told.is_sync() && !told.is_dry) {
         let Some(line) = &owner.line else { continue };
         let shown = told.members.iter().find(|shown| shown.node == owner.name);
-        let is_alone = world.nodes.iter().all(|other| other.index == owner.index || !other.is_awake());
+        let can_test =
+            |other: &Node| other.index != owner.index && other.is_awake() && world.is_online(other);
+        let is_alone = !world.nodes.iter().any(can_test);
         let facts = [(Obstacle::NobodyToTest, is_alone && !line.has_stranger)];
 
         for addr in told.addrs.iter().filter(|&&addr| owner.had(addr) && !owner.publishes(addr)) {
