@@ -193,6 +193,14 @@ fn a_lost_request_delays_a_repair() {
     (1..=5).for_each(|seed| _ = play(&plot, seed, None));
 }
 
+/// The same fault. If the hang answers its requests, as in `mixes/9402613.txt`, the repair is in time.
+#[test]
+#[should_panic = "is dead in DNS"]
+fn a_lost_request_delays_a_repair_in_an_overload() {
+    let plot = include_str!("../plots/lost-request-in-an-overload.txt").parse().unwrap();
+    (1..=5).for_each(|seed| _ = play(&plot, seed, None));
+}
+
 /// Each backup looks well until it gets the visitors. Two rounds and the 15 minutes between them are over after 40.
 #[test]
 fn a_lasting_overload_does_not_keep_going_round_the_backups() {
