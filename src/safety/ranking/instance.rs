@@ -184,7 +184,7 @@ impl Instance {
 /// Servers that only a probe can judge.
 impl Instance {
     /// Whether only a probe can tell if it serves: its node failed or cannot start a check, while the app was neither
-    /// down nor in maintenance. So it is, too, while a server that is in doubt has no check result yet.
+    /// down nor in maintenance. The same holds for a server that is in doubt and has no check result yet.
     pub fn may_still_serve(&self) -> bool {
         let is_unchecked = self.untried.is_some() || (self.is_in_doubt && self.awaits_check());
         (self.member == State::Dead || (self.member.is_running() && is_unchecked)) && self.may_be_up()

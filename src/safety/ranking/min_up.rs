@@ -54,8 +54,8 @@ impl Chooser<'_> {
         }
     }
 
-    /// Case `doubt-dead`: to keep a dead server that is in doubt may add it. So it goes if enough others in `set` pass
-    /// their checks again.
+    /// Case `doubt-dead`: keeping a dead server that is in doubt could add it again, so it goes if enough others in `set`
+    /// pass their checks again.
     fn without_doubtful_dead(&self, set: &[Address]) -> Vec<Address> {
         let recovers = |other: &Instance| other.is_recovering() && other.is_in(set);
         let goes = |server: &Instance| {

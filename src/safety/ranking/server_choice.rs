@@ -63,7 +63,7 @@ impl Chooser<'_> {
             (State::Alive | State::Suspect, AppState::Unknown) if instance.untried.is_some() => {
                 self.choose_untried(instance)
             }
-            // Case `doubt-pending`: to hold a server that is in doubt may add it, so it must not fail its probe.
+            // Case `doubt-pending`: keeping a server that is in doubt could add it again, so it goes if its probe fails.
             (State::Alive | State::Suspect, AppState::Unknown)
                 if instance.is_in_doubt && instance.probe == Probe::Failed =>
             {

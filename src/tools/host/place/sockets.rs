@@ -15,6 +15,7 @@ pub struct Socket {
     pub local: SocketAddr,
     pub remote: SocketAddr,
     pub is_listening: bool,
+    /// The TCP connection is over, and only its entry remains.
     pub has_ended: bool,
     /// The number by which a process's descriptor refers to the socket, as in `socket:[1234]`.
     pub inode: u64,
