@@ -5,7 +5,7 @@
 use super::choice::Chooser;
 use super::instance::{Addressing, Instance};
 use super::need::can_do_without;
-use super::verdict::Verdict;
+use super::verdict::Rank;
 use crate::safety::addresses::{self, Address, sorted, union};
 use crate::safety::{AllDown, MinUp, Reason};
 
@@ -22,7 +22,8 @@ impl Chooser<'_> {
     ) -> (Option<Vec<Address>>, Reason) {
         // `keep` gives the published addresses plus `more`. If the published set is unknown or the result is empty,
         // writing it could remove addresses from DNS, so then there is no run.
-        let keep = |more: &[Address]| match self.published.map(|published| union(more, published)) {
+        let published = self.published.map(|published| self.without_doubtful_failures(published, set));
+        let keep = |more: &[Address]| match published.as_ref().map(|published| union(more, published)) {
             Some(kept) if !kept.is_empty() => (Some(kept), Reason::KeepLast { good, needed }),
             _ => (None, Reason::NothingToKeep { good, needed }),
         };
@@ -38,10 +39,7 @@ impl Chooser<'_> {
             // While no server at all is up, publish those that fail in the least bad way.
             AllDown::Best => match self.best_rank().filter(|_| good == 0 && !undecided) {
                 Some(set) => (Some(set), Reason::BestRank),
-                None => {
-                    let (kept, reason) = keep(set);
-                    (kept.map(|kept| self.without_doubtful_dead(&kept)), reason)
-                }
+                None => keep(set),
             },
             AllDown::Keep | AllDown::All => keep(set),
             AllDown::Empty | AllDown::Fallback(_) if undecided => keep(&[]),
@@ -54,16 +52,18 @@ impl Chooser<'_> {
         }
     }
 
-    /// Case `doubt-dead`: keeping a dead server that is in doubt could add it again, so it goes if enough others in `set`
-    /// pass their checks again.
-    fn without_doubtful_dead(&self, set: &[Address]) -> Vec<Address> {
-        let recovers = |other: &Instance| other.is_recovering() && other.is_in(set);
+    /// Case `doubt-failed`: keeping a failed server that is in doubt could add it again, so it goes if enough others may
+    /// serve. `chosen` are the addresses that the servers' own verdicts keep in DNS.
+    fn without_doubtful_failures(&self, published: &[Address], chosen: &[Address]) -> Vec<Address> {
+        let may_serve =
+            |server: &Instance| server.verdict().rank() <= Rank::Impaired || server.is_recovering();
         let goes = |server: &Instance| {
             server.is_in_doubt
-                && server.verdict() == Verdict::Dead
-                && can_do_without(server, self.instances, self.policy, &recovers)
+                && !may_serve(server)
+                && !server.is_in(chosen)
+                && can_do_without(server, self.instances, self.policy, &may_serve)
         };
-        addresses::difference(set, &self.addresses_of(&goes))
+        addresses::difference(published, &self.addresses_of(&goes))
     }
 
     /// Returns `set` without the *lost* addresses, at which their servers say that they can no longer be reached. Returns

@@ -178,6 +178,12 @@ fn an_address_that_a_run_may_have_removed_is_not_written_again_unless_it_may_ser
     node().expect("+down l=passing, +up dead", &[1, 2]);
     node().expect("+down l=passing, +up dead doubtful", &[1]);
     node().expect("+down, +up dead doubtful", &[1, 2]);
+
+    for all_down in [AllDown::Best, AllDown::Keep, AllDown::Empty] {
+        let mut node = Node { policy: AppPolicy { all_down, ..node().policy }, ..node() };
+        node.expect("+unknown, +down", &[1, 2]);
+        node.expect("+unknown, +down doubtful", &[1]);
+    }
 }
 
 #[test]
