@@ -84,11 +84,13 @@ impl Resync {
 
         let is_later_half = is_later_half(world, primary);
         let longest = if is_later_half { config.later_half_resync } else { config.resync };
+        // In a pair, both may take themselves for the primary. Their names then keep them a quarter of a pause apart.
+        let shift = if is_later_half == world.is_later_half { Duration::ZERO } else { PAUSE / 4 };
         // A node that has just got the right to act runs at once, if another node may have written before that.
         let at_once = world.acts_since.filter(|at| *at > last && was_missing_at(world, key, *at));
         // If another member fails, `since` moves and the schedule begins again. The run that was already planned stays, so
         // that a series of failures cannot keep postponing it.
-        let at = earliest([at_once, planned, Some(scheduled(since, last, longest, is_later_half))])?;
+        let at = earliest([at_once, planned, Some(scheduled(since + shift, last, longest, is_later_half))])?;
         self.planned =
             Some(PlannedResync { at, after: last, is_frequent: at <= since + FREQUENT_FOR + PAUSE });
 
