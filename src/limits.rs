@@ -136,8 +136,11 @@ pub const BODY_TEXT_MAX: usize = 64 * 1024;
 
 // Checks and probes.
 
+/// Requests that wait for a late answer at once. With HTTPS each is a child. This many serve all 64 sites of a slow server
+/// once a minute, if an answer takes up to 15 s.
+pub const LATE_REQUESTS_MAX: usize = 16;
 /// Attempts (checks, witnesses, verify) under way at once. When the web server hangs, the checks of all apps hang too.
-pub const ATTEMPTS_MAX: usize = 2 * APPS_MAX + 32;
+pub const ATTEMPTS_MAX: usize = 2 * APPS_MAX + 32 + LATE_REQUESTS_MAX;
 /// Servers that one observer probes for an app with the setting `outside`. If every node is an observer, each probes
 /// only two. Each server takes 10 bytes of the observer's gossip metadata.
 pub const OBSERVED_MAX: usize = 4;

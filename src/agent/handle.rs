@@ -30,7 +30,7 @@ impl Agent {
         for own in apps.filter(|own| is_due(own.checks.next_deadline())) {
             own.checks.handle_timeout(now);
         }
-        self.drain_checks();
+        self.drain_checks(now);
         self.sample_failures(now);
         self.expire_overrides(now);
         if self.rest.is_some() {

@@ -3,10 +3,10 @@
 
 use std::rc::Rc;
 
-use super::attempt::{Expiry, HttpTarget, Outcome, Target};
+use super::attempt::{Expiry, HttpTarget, Outcome, Target, Unexpected};
 use super::listener::Listener;
 use super::schedule::{Schedule, Step};
-use super::{Action, CheckConfig, redirect};
+use super::{Action, CheckConfig, LATE_REQUEST, redirect};
 
 /// One of an app's checks.
 pub(super) struct AppCheck {
@@ -32,7 +32,7 @@ impl AppCheck {
     /// If `example.com` has redirected to `www.example.com`, or the reverse, later runs ask that other name directly.
     /// They return to the configured name after a failure, or if the other name redirects back.
     pub(super) fn remember_redirect(&mut self, outcome: &Outcome) {
-        if !outcome.passed() {
+        if !outcome.passed() || outcome.unexpected() == Some(Unexpected::Status) {
             self.redirected = None;
         } else if outcome.remarks().was_redirected {
             self.redirected = match (&self.redirected, &self.schedule.config().target) {
@@ -44,15 +44,24 @@ impl AppCheck {
         }
     }
 
+    fn target(&self) -> Target {
+        self.redirected.clone().map_or_else(|| self.schedule.config().target.clone(), Target::Http)
+    }
+
     /// Turns a step of the schedule into an action for the driver.
     pub(super) fn action(&self, step: Step) -> Action {
         let CheckConfig { target, .. } = self.schedule.config();
         let check = self.number;
         match step {
             Step::Start => {
-                let target = self.redirected.clone().map_or_else(|| target.clone(), Target::Http);
-                Action::Start { check, target, timeout: self.schedule.time_limit() }
+                Action::Start { check, target: self.target(), timeout: self.schedule.time_limit() }
             }
+            Step::StartLate { timeout } => {
+                Action::Start { check: check + LATE_REQUEST, target: self.target(), timeout }
+            }
+            // The child that makes an HTTPS request has nothing to clean up.
+            Step::EndLate if target.is_child() => Action::Kill { check: check + LATE_REQUEST },
+            Step::EndLate => Action::Abort { check: check + LATE_REQUEST },
             Step::Abort => Action::Abort { check },
             Step::Kill => Action::Kill { check },
         }

@@ -1,5 +1,4 @@
 //! Combines the results of an app's checks into one state and one set of [`Findings`], whose fields say what each means.
-//! Nothing here changes the app. `state.rs` calls it after every change.
 //!
 //! An app is under *strain* while it fails repeatedly or answers late, but *still answers*: it has recently given a
 //! right answer. A check's *score* keeps track of that. Its *trouble* is the record of its recent failures.
@@ -24,9 +23,19 @@ impl App {
         }
     }
 
-    /// Computes the current findings. The fields `state` and `held` keep their old values. They depend on the hold,
-    /// which the caller updates afterwards.
-    pub(super) fn examine(&self, now: Instant) -> Findings {
+    /// Brings the findings up to date. Every change must call this.
+    pub(super) fn update_findings(&mut self, now: Instant) {
+        self.collect_failed_time(now);
+        if self.state_of_checks() == AppState::Up {
+            self.grace_until = self.grace_until.min(now);
+        }
+        self.findings = self.examine(now);
+        if self.is_out_as_flaky() {
+            self.findings.state = AppState::Down;
+        }
+    }
+
+    fn examine(&self, now: Instant) -> Findings {
         // The worst level among the checks. `Steady` is the lowest, and means at most one plain outage.
         let level = self.checks().map(|check| check.score().level()).max().unwrap_or_default();
         let still_answers = self.checks_not_up().all(|check| check.score().still_answers(now));
@@ -34,6 +43,7 @@ impl App {
         let trend = self.checks().map(|check| check.score().trend(now, check.state())).max();
 
         Findings {
+            state: self.state_of_checks(),
             still_answers,
             is_strained: still_answers && level > TroubleLevel::Steady,
             is_slow: still_answers && self.checks().any(|check| check.score().is_slow()),
@@ -41,15 +51,15 @@ impl App {
             has_trouble: self.checks().any(|check| check.score().trouble().is_some()),
             // `has_failed_by_answer` looks at a check's last failure, even if the check has passed since.
             gives_errors: is_down && self.checks_not_up().all(Schedule::has_failed_by_answer),
-            is_mismatch: is_down && self.checks_not_up().all(got_wrong_text),
-            lacks_text: self.checks().any(Schedule::lacks_text),
+            answers_wrongly: self.checks().any(Schedule::answers_wrongly),
+            unexpected: self.checks().filter_map(Schedule::unexpected).max(),
+            is_last_unexpected: self.unexpected_answer().is_some(),
             is_closed: self.checks_not_up().any(found_port_closed),
             has_just_failed: self.has_just_failed(),
             is_overdue: self.checks().any(Schedule::is_overdue),
             was_busy: self.checks().any(Schedule::was_busy),
             is_busy: self.checks().any(Schedule::is_busy),
             trend: trend.unwrap_or_default(),
-            ..self.findings
         }
     }
 
@@ -60,18 +70,23 @@ impl App {
 
     /// Whether the latest run of any check has failed. This includes a failure during `grace`, the time after a start
     /// in which failures do not count towards the state.
-    pub fn has_just_failed(&self) -> bool {
+    fn has_just_failed(&self) -> bool {
         self.checks().filter_map(Schedule::last).any(|(_, outcome)| outcome.was_tried() && !outcome.passed())
     }
 
-    /// Whether a check has failed `fall` times in a row, the last time with a wrong status or body. This ends as soon
-    /// as that check passes once, although the app may still be down then.
-    pub fn answers_wrongly(&self) -> bool {
-        self.checks.iter().any(|check| check.schedule.answers_wrongly())
+    /// Describes the usual, unexpected answer, if the latest run of a check has got it.
+    pub fn unexpected_answer(&self) -> Option<&str> {
+        let mut outcomes = self.checks().filter_map(Schedule::last).map(|(_, outcome)| outcome);
+        outcomes.find(|outcome| outcome.remarks().unexpected.is_some()).map(Outcome::text)
+    }
+
+    /// Whether the app is flaky, and the setting `flaky` says that it counts as down for that.
+    pub fn is_out_as_flaky(&self) -> bool {
+        self.findings.is_flaky && self.config.removes_flaky
     }
 
     /// Whether this machine lacks the resources to start one of the checks.
-    pub(super) fn has_untried_check(&self) -> bool {
+    pub fn has_untried_check(&self) -> bool {
         self.checks.iter().any(|check| check.schedule.is_untried())
     }
 
@@ -86,10 +101,6 @@ impl App {
     fn checks_not_up(&self) -> impl Iterator<Item = &Schedule> {
         self.checks().filter(|check| check.state() != AppState::Up)
     }
-}
-
-fn got_wrong_text(check: &Schedule) -> bool {
-    matches!(check.last(), Some((_, Outcome::Mismatch(..))))
 }
 
 fn found_port_closed(check: &Schedule) -> bool {

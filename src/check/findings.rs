@@ -11,16 +11,14 @@
 //! `is_overdue`, `was_busy` and `is_busy` are separate: they only compare the time of a run with the usual one.
 
 use super::AppState;
+use super::attempt::Unexpected;
 use crate::encoding::names::names;
 
 /// The combined results of an app's checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// The app's state by its checks. It includes the hold, and the rule that a flaky app counts as down. An operator's
-    /// override does not affect it.
+    /// The checks' combined state. A flaky app counts as down if the setting `flaky` says so.
     pub state: AppState,
-    /// Why the app still counts as down although its checks pass again.
-    pub held: Option<Held>,
     /// Every check that is not up has recently got a correct response. `is_strained`, `is_slow` and `is_flaky` are only
     /// set if this is.
     pub still_answers: bool,
@@ -34,11 +32,12 @@ pub struct Findings {
     pub has_trouble: bool,
     /// The app is down, and every check that is not up last failed because of the response's status or body.
     pub gives_errors: bool,
-    /// The app is down, and every check that is not up last got a 2xx status with the wrong body.
-    pub is_mismatch: bool,
-    /// A page lacks the text that its check expects. Either the check has gone down for that reason, or it was allowed
-    /// to pass because no server of the site has the text. The flag is cleared when the check finds the text again.
-    pub lacks_text: bool,
+    /// A check has failed `fall` times in a row, the last time because of the response's status or body.
+    pub answers_wrongly: bool,
+    /// How the app's usual answer differs from the expected one. That answer passes.
+    pub unexpected: Option<Unexpected>,
+    /// The latest run of a check has got that usual answer.
+    pub is_last_unexpected: bool,
     /// A check that is not up has last found its port closed.
     pub is_closed: bool,
     /// The latest run of a check has failed. This includes the time just after a start, in which failures do not count.
@@ -63,15 +62,6 @@ pub enum Trend {
     #[default]
     Mixed,
     Fails,
-}
-
-/// Why an app still counts as down although its checks pass again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Held {
-    /// The checks have not yet passed for as long as the setting `hold_up` asks.
-    ForHoldUp,
-    /// The time of `hold_up` is over, but the hold is longer because the app has flapped.
-    ForFlaps,
 }
 
 names! {

@@ -2,7 +2,7 @@
 //! starting. It ends early once the app is up. If only picored has restarted, the agent may end it at once.
 
 use super::trouble::TroubleLevel;
-use super::{App, AppState, Strain};
+use super::{App, Strain};
 use crate::time::Instant;
 
 impl App {
@@ -15,16 +15,8 @@ impl App {
     }
 
     /// Whether `grace` is over, so that failures count.
-    pub(super) fn failures_count(&self, now: Instant) -> bool {
+    pub fn failures_count(&self, now: Instant) -> bool {
         now >= self.grace_until
-    }
-
-    /// Whether the app is past its own start, so that it would need no new grace if only picored restarted. That is so
-    /// if it is up. It is also so if its grace is over and the checks have no result yet.
-    pub fn has_started(&self, now: Instant) -> bool {
-        // `hold.shown()` is the app's state without any override.
-        let is_unchecked = self.has_instance() && self.hold.shown() == AppState::Unknown;
-        self.is_healthy() || (is_unchecked && self.failures_count(now))
     }
 
     /// Carries a known strain over to checks that have no results yet, after a restart of picored or a reload.
@@ -38,6 +30,6 @@ impl App {
         }
 
         self.end_grace(now);
-        self.update_state(now);
+        self.update_findings(now);
     }
 }

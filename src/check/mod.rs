@@ -1,13 +1,12 @@
 //! Runs the health checks of the local apps. An [`App`] asks the driver for attempts with an [`Action`], is told their
-//! outcomes, and derives the app's state from them. This file has that exchange.
+//! outcomes, and derives its [`Findings`] from them. They depend only on this server.
 //!
 //! - Settings: `config` has them, and `reconfigure` applies new ones.
 //! - One check: [`schedule`] times its runs and counts its results, with the help of `score`, `trouble`, `latency` and
 //!   `loss`.
 //! - One attempt: [`attempt`] has its target and outcome. [`http`], [`https`] and [`redirect`] make the requests.
-//! - The app's state: `combine` joins the checks' results into [`Findings`], and `state` derives the reported state. `hold`
-//!   delays a return to up, and `grace` excuses failures during a start.
-//! - Influence from outside: `steering` is for the safety rules, and `listener` notices a closed or stuck socket early.
+//! - The app: `combine` joins the checks' results into [`Findings`], and `grace` excuses failures during a start.
+//! - Earlier runs: `steering` is for the safety rules, and `listener` notices a closed or stuck socket.
 //! - Further tests: [`version`] reads the site's release. [`names`] and `certificates` test its certificates.
 //! - Reports: `summary`, [`cause`] and `failed_time`.
 
@@ -20,7 +19,6 @@ mod config;
 mod failed_time;
 mod findings;
 mod grace;
-mod hold;
 pub mod http;
 pub mod https;
 mod latency;
@@ -31,7 +29,6 @@ mod reconfigure;
 pub mod redirect;
 pub mod schedule;
 mod score;
-mod state;
 mod steering;
 mod summary;
 mod trouble;
@@ -47,11 +44,9 @@ use app_check::AppCheck;
 use attempt::{Outcome, Target};
 pub use config::{CheckConfig, Config};
 use failed_time::FailedTime;
-pub use findings::{Findings, Held, Strain, Trend};
-use hold::Hold;
+pub use findings::{Findings, Strain, Trend};
 use names::Names;
 use schedule::Schedule;
-use state::Forced;
 
 names! {
     /// The state of an app on one node, as its gossip tag reports it.
@@ -93,21 +88,8 @@ pub struct App {
 
     /// Failures do not count before this time, because the app may still be starting.
     grace_until: Instant,
-    /// Whether a check passes although its page lacks the expected text. The agent sets this while no server of the
-    /// site has the text.
-    ignores_text: bool,
     /// What the checks' results amount to, as of the last change.
     findings: Findings,
-    /// Keeps a recovered app down until it has been stable for a while.
-    hold: Hold,
-    /// The state that the operator has set, if any.
-    forced: Option<Forced>,
-    /// The reported state. [`App::update_state`] maintains it.
-    state: AppState,
-    /// When `state` last changed.
-    since: Instant,
-    /// The text that [`App::failure`] returns.
-    failure: Option<Box<str>>,
     /// For how long the app has failed its visitors, for the history of uptime.
     failed_time: FailedTime,
 
@@ -119,7 +101,7 @@ pub struct App {
 
 impl App {
     pub fn new(config: Config, rng: &mut Rng, now: Instant) -> Self {
-        let mut app = Self { since: now, ..Self::default() };
+        let mut app = Self::default();
         app.reconfigure(config, rng, now);
         app
     }
@@ -138,12 +120,12 @@ impl App {
                 self.actions.push_back(check.action(step));
             }
         }
-        self.update_state(now);
+        self.update_findings(now);
     }
 
     /// Handles the end of an attempt. `check` is the number from [`Action::Start`]. The outcome of an aborted attempt
     /// is ignored.
-    pub fn handle_attempt(&mut self, now: Instant, check: usize, mut outcome: Outcome) {
+    pub fn handle_attempt(&mut self, now: Instant, check: usize, outcome: Outcome) {
         if check == NAME_TEST {
             return self.names.handle_result(now, &outcome);
         }
@@ -151,13 +133,12 @@ impl App {
             return self.handle_version(now, &outcome);
         }
 
-        if self.ignores_text {
-            outcome = outcome.ignoring_text();
-        }
-
+        let is_late_request = check >= LATE_REQUEST;
+        let number = check % LATE_REQUEST;
         let failures_count = self.failures_count(now);
         self.retired.retain(|retired| retired.number != check);
-        if let Some(index) = self.checks.iter().position(|known| known.number == check) {
+        if let Some(index) = self.checks.iter().position(|known| known.number == number) {
+            let outcome = self.checks[index].schedule.interpret(outcome);
             self.checks[index].remember_redirect(&outcome);
             // A success shows that the web server runs, so this is the moment for the further tests. The release is
             // only read after the app's first check.
@@ -170,9 +151,32 @@ impl App {
 
             let check = &mut self.checks[index];
             check.certificate = outcome.remarks().certificate.or(check.certificate);
-            check.schedule.handle_report(now, outcome, failures_count);
+            if is_late_request {
+                check.schedule.handle_late_report(now, &outcome, failures_count);
+            } else {
+                check.schedule.handle_report(now, outcome, failures_count);
+            }
         }
-        self.update_state(now);
+        self.update_findings(now);
+    }
+
+    /// Since when a check has wanted to send a request for a late answer. The node limits how many are open.
+    pub fn wants_late_request_since(&self) -> Option<Instant> {
+        earliest(self.checks().map(|check| check.late.wanted_since()))
+    }
+
+    /// How many requests wait for a late answer.
+    pub fn late_requests(&self) -> usize {
+        self.checks().filter(|check| check.late.has_place()).count()
+    }
+
+    /// Starts the request that has been wanted for longest.
+    pub fn start_late_request(&mut self, now: Instant) {
+        let wanting = self.checks.iter_mut().filter(|check| check.schedule.late.wanted_since().is_some());
+        if let Some(check) = wanting.min_by_key(|check| check.schedule.late.wanted_since()) {
+            let step = check.schedule.start_late_request(now);
+            self.actions.push_back(check.action(step));
+        }
     }
 
     pub fn poll_action(&mut self) -> Option<Action> {
@@ -183,19 +187,14 @@ impl App {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        // Besides the checks, three things end by time: the hold, an operator's override, and the time for which a
-        // failing app counts as strained rather than broken.
-        let checks = self.checks.iter().chain(&self.retired).map(|AppCheck { schedule, .. }| {
-            let step_at = schedule.next_deadline();
-            Some(schedule.end_of_pace().map_or(step_at, |end| end.min(step_at)))
-        });
-        earliest(checks.chain([self.hold.next_deadline(), self.forced_until(), self.strain_until()]))
+        let checks = self.checks.iter().chain(&self.retired).map(|check| Some(check.schedule.next_event()));
+        earliest(checks.chain([self.strain_until()]))
     }
 
     pub fn config(&self) -> &Config {
         &self.config
     }
-    /// Whether this node serves the app. If not, [`App::state`] is unknown.
+    /// Whether this node serves the app. If not, its state is unknown.
     pub fn has_instance(&self) -> bool {
         self.config.is_served()
     }
@@ -211,6 +210,8 @@ impl App {
 
 /// The check number in the actions that test the certificate of one of the site's names.
 const NAME_TEST: usize = usize::MAX;
+/// Is added to a check's number in the actions of its request for a late answer.
+const LATE_REQUEST: usize = 1 << 30;
 /// The check number in the actions that read the app's version.
 const VERSION_READING: usize = usize::MAX - 1;
 

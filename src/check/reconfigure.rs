@@ -2,7 +2,6 @@
 //! interval alone keeps its results. A removed check is aborted, and stays *retired* until its program has exited.
 
 use super::app_check::AppCheck;
-use super::hold::Hold;
 use super::schedule::Schedule;
 use super::version::Reading;
 use super::{App, CheckConfig, Config};
@@ -14,9 +13,9 @@ impl App {
     /// Applies a new configuration. This also restarts `grace`, the time in which failures do not count.
     ///
     /// A check with an unchanged target keeps its counters and its current run. Removed checks are aborted.
-    /// The state stays until the new checks have results, or becomes unknown if all checks were replaced.
-    pub fn reconfigure(&mut self, config: Config, rng: &mut Rng, now: Instant) {
-        self.replace_checks(&config.checks, rng, now);
+    /// Returns whether any check has stayed.
+    pub fn reconfigure(&mut self, config: Config, rng: &mut Rng, now: Instant) -> bool {
+        let has_kept_any = self.replace_checks(&config.checks, rng, now);
         self.names.reconfigure(now, &config.names_to_test());
         // `version` is the file or page that tells the site's release. If it has changed, stop reading the old one, and
         // forget its result.
@@ -27,11 +26,12 @@ impl App {
 
         self.config = config;
         self.begin_grace(now);
-        self.update_state(now);
+        self.update_findings(now);
+        has_kept_any
     }
 
     /// Makes `self.checks` match `configs`. It reuses the checks whose target is unchanged, and retires the others.
-    fn replace_checks(&mut self, configs: &[CheckConfig], rng: &mut Rng, now: Instant) {
+    fn replace_checks(&mut self, configs: &[CheckConfig], rng: &mut Rng, now: Instant) -> bool {
         let mut old = core::mem::replace(&mut self.checks, Vec::with_capacity(configs.len()));
         let old_count = old.len();
 
@@ -44,13 +44,9 @@ impl App {
             self.checks.push(check);
         }
 
-        // `old` has only the checks that were not reused. If none was reused, the app's state and its hold start
-        // afresh.
-        let are_all_replaced = old.len() == old_count;
-        if are_all_replaced {
-            self.hold = Hold::default();
-        }
+        let has_kept_any = old.len() < old_count;
         self.retire(old, now);
+        has_kept_any
     }
 
     /// A check without results, for a target that the last configuration did not have.
@@ -70,7 +66,8 @@ impl App {
     /// Aborts removed checks and keeps track of those whose programs still have to exit.
     fn retire(&mut self, old: Vec<AppCheck>, now: Instant) {
         for mut check in old {
-            if let Some(step) = check.schedule.abort(now) {
+            for step in [check.schedule.abort(now), check.schedule.drop_late_request()].into_iter().flatten()
+            {
                 self.actions.push_back(check.action(step));
             }
             if check.schedule.is_ending() {

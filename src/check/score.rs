@@ -21,9 +21,6 @@ pub struct Score {
     /// When the app stops counting as answering: [`silence_max`] after its last correct response, even a late one.
     /// `None` if the port has closed since.
     answers_until: Option<Instant>,
-    /// Set during a run, if the app has answered late before. It is the time by which an equally late answer would have
-    /// come. The app counts as answering until then, even if `answers_until` has passed.
-    awaited_until: Option<Instant>,
 }
 
 impl Score {
@@ -33,23 +30,15 @@ impl Score {
         Self {
             trouble: Some(Box::new(Trouble::resumed(now, level))),
             answers_until: Some(now + silence_max(config)),
-            awaited_until: None,
         }
     }
 
-    /// Notes that a run starts. A slow app must not count as broken while its answer is on the way. So if it still
-    /// answers and has been late before, it counts as answering for as long as that late answer took, plus the timeout.
-    pub fn handle_run_start(&mut self, now: Instant, config: &CheckConfig) {
-        self.awaited_until = None;
-        if self.answers_until > Some(now)
-            && let Some(delay) = self.trouble().and_then(|trouble| trouble.delay)
-        {
-            self.awaited_until = Some(now + delay + config.timeout);
+    /// Records a right answer that took longer than the timeout. The regular runs have counted the failure.
+    pub fn handle_late_answer(&mut self, now: Instant, config: &CheckConfig, took: Duration) {
+        self.answers_until = Some(now + silence_max(config));
+        if let Some(trouble) = &mut self.trouble {
+            trouble.add_late_answer(took);
         }
-    }
-
-    pub fn handle_run_end(&mut self) {
-        self.awaited_until = None;
     }
 
     /// Records a run that has passed. The trouble is forgotten once the check has been calm for [`calm_time`].
@@ -114,11 +103,16 @@ impl Score {
 
     /// When [`Score::still_answers`] ends.
     pub fn answers_until(&self) -> Option<Instant> {
-        self.answers_until.max(self.awaited_until)
+        self.answers_until
     }
 }
 
 impl Config {
+    /// How long quick failures take to make a check down.
+    pub fn time_to_fall(&self) -> Duration {
+        self.checks.iter().map(|check| check.fastinter * u32::from(check.fall)).max().unwrap_or_default()
+    }
+
     /// How long the checks must pass until their failures are forgotten.
     pub fn calm_time(&self) -> Duration {
         self.checks.iter().map(calm_time).max().unwrap_or_default()

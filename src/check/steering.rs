@@ -1,13 +1,9 @@
-//! The ways in which the safety rules and the operator's commands steer an app's checks. The checks know only this server.
-//! The callers also know the rest of the site, for example that it needs this server, or that another one has just failed.
-//!
-//! The *hold* is the time for which a recovered app still counts as down. It grows with each *flap*, an outage soon after
-//! another.
+//! The ways in which the safety rules and the operator's commands steer an app's checks. The rules know the rest of the site,
+//! and may ask for a run sooner. They never change what a run finds.
 
 use core::time::Duration;
 
 use super::App;
-use super::hold::Hold;
 use crate::time::Instant;
 
 /// How late the event loop may wake up without disturbing a run. A run takes about four wake-ups, which together must stay
@@ -15,14 +11,6 @@ use crate::time::Instant;
 const LATENESS_MAX: Duration = Duration::from_millis(100);
 
 impl App {
-    /// Sets whether a late answer would keep the server in DNS, or bring a new server in. If so, the checks may wait
-    /// longer than `timeout` for one.
-    pub fn set_in_demand(&mut self, now: Instant, is_in_demand: bool) {
-        for check in &mut self.checks {
-            check.schedule.set_in_demand(now, is_in_demand);
-        }
-    }
-
     /// Sets whether the checks run every `fastinter`, because another server shows a change that may affect this one
     /// too.
     pub fn set_hurried(&mut self, now: Instant, is_hurried: bool) {
@@ -58,54 +46,24 @@ impl App {
     /// Repeats at once each check that is down because of a wrong status or body. A repair is then noticed without
     /// waiting for the check's interval.
     pub fn repeat_wrong_checks(&mut self, now: Instant) {
-        for check in self.checks.iter_mut().filter(|check| check.schedule.answers_wrongly()) {
-            // Stop waiting for a late answer, and start a run that is expected to pass (`true`).
-            check.schedule.end_patience(now);
-            check.schedule.run_early(now, true);
+        for check in &mut self.checks {
+            check.schedule.repeat_if_wrong(now);
         }
     }
 
-    /// Sets whether the checks ignore the text that they expect in a page, and judge only the status. The agent asks
-    /// for that while no server of the site has the text. A change applies at once.
-    pub fn set_ignores_text(&mut self, now: Instant, ignores_text: bool) {
-        if self.ignores_text == ignores_text {
-            return;
+    /// Sets whether the app is in maintenance. Failures do not add to the score then.
+    pub fn set_in_maintenance(&mut self, is_in_maintenance: bool) {
+        for check in &mut self.checks {
+            check.schedule.is_in_maintenance = is_in_maintenance;
         }
-        self.ignores_text = ignores_text;
-
-        // `is_mismatch` means that the app is down only for the missing text. It is up again at once, without a hold.
-        if ignores_text && self.findings.is_mismatch {
-            for check in &mut self.checks {
-                check.schedule.excuse_missing_text();
-            }
-            self.hold = Hold::default();
-            self.failure = None;
-        }
-        self.run_checks_by(now);
-        self.update_state(now);
     }
 
     /// Forgets earlier failures, because the operator's command in a turn, such as a release, may have repaired the
-    /// app. `is_tested` says that the checks have passed since that command. Any hold then ends too.
+    /// app. `is_tested` says that the checks have passed since that command.
     pub fn forget_failures(&mut self, now: Instant, is_tested: bool) {
         for check in &mut self.checks {
             check.schedule.forget_score(is_tested);
         }
-        self.forget_flaps();
-        if is_tested {
-            self.hold.end(now);
-        }
-        self.update_state(now);
-    }
-
-    /// Forgets the flaps, so that the next hold has its normal length.
-    pub fn forget_flaps(&mut self) {
-        self.hold.forget_flaps();
-    }
-
-    /// Ends the current hold, because the site needs this server.
-    pub fn end_hold(&mut self, now: Instant) {
-        self.hold.end(now);
-        self.update_state(now);
+        self.update_findings(now);
     }
 }

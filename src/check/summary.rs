@@ -11,13 +11,8 @@ use super::{App, AppState, CheckConfig};
 use crate::time::{Instant, duration};
 
 impl App {
-    /// Describes the worst check, such as `2/3 failed: connection refused`. A forced state is ignored.
+    /// Describes the worst check, such as `2/3 failed: connection refused`.
     pub fn summary(&self, now: Instant) -> String {
-        if let Some(until) = self.hold.until() {
-            // Round up to whole seconds.
-            let left = until.since(now) + Duration::from_millis(999);
-            return format!("held for {} more", duration::rounded(Duration::from_secs(left.as_secs())));
-        }
         // An app that is out for failing too large a share of its checks is described by that share, and not by its
         // last run.
         if self.is_out_as_flaky()
@@ -55,8 +50,8 @@ fn rank(schedule: &Schedule) -> u8 {
         // An untried check may be up only because its state is out of date, so it ranks like an unknown one.
         (AppState::Up, true) if schedule.is_untried() => 2,
         (AppState::Up, true) => 4,
-        // These two have passed with a reservation: the page lacked the expected text, or the status was 429.
-        (AppState::Up, false) if schedule.lacks_text() => 5,
+        // These two have passed with a reservation: the answer was unexpected, or the status was 429.
+        (AppState::Up, false) if schedule.unexpected().is_some() => 5,
         (AppState::Up, false) if schedule.last().is_some_and(|(_, last)| last.remarks().is_rate_limited) => 5,
         (AppState::Up, false) => 6,
     }
@@ -74,7 +69,10 @@ fn describe(schedule: &Schedule) -> String {
             fails => Cause::Check { fails: fails.min(fall), fall, outcome: outcome.text() }.to_string(),
         },
         Some((_, outcome)) if outcome.remarks().is_rate_limited => "passed with http 429 (rate limit)".into(),
-        Some((_, outcome)) if outcome.remarks().lacks_text => outcome.text().into(),
+        Some((_, outcome)) if outcome.unexpected().is_some() => {
+            Cause::Check { fails: fall, fall, outcome: outcome.text() }.to_string()
+        }
+        Some(_) if schedule.unexpected().is_some() => "gives the expected answer again".into(),
         Some(_) if schedule.state() == AppState::Up => "passed".into(),
         Some(_) => format!("{}/{rise} passed", schedule.passes().min(rise)),
     }

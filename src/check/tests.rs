@@ -55,6 +55,8 @@ struct World {
     answers: BTreeMap<String, Option<bool>>,
     running: BTreeMap<usize, Target>,
     log: Vec<String>,
+    /// When the state last changed.
+    changed_at: Instant,
 }
 
 impl World {
@@ -66,13 +68,13 @@ impl World {
         let mut rng = Rng::new(seed);
         let app = App::new(config, &mut rng, Instant::ZERO);
         let (answers, running) = (BTreeMap::new(), BTreeMap::new());
-        Self { app, now: Instant::ZERO, rng, answers, running, log: vec![] }
+        Self { app, now: Instant::ZERO, rng, answers, running, log: vec![], changed_at: Instant::ZERO }
     }
 
     fn up_after(checks: Vec<CheckConfig>, time: Duration) -> Self {
         let mut world = Self::new(config(checks));
         world.run_for(time);
-        assert_eq!(world.app.state(), AppState::Up);
+        assert_eq!(world.state(), AppState::Up);
         world
     }
 
@@ -94,15 +96,19 @@ impl World {
             turns = if at == self.now { turns + 1 } else { 0 };
             assert!(turns < 10, "deadlines keep the loop busy");
             self.now = at;
+            let before = self.state();
             self.app.handle_timeout(at);
             self.perform();
+            if self.state() != before {
+                self.changed_at = at;
+            }
         }
         self.now = end;
     }
 
     fn run_until(&mut self, state: AppState, limit: Duration) -> Duration {
         let start = self.now;
-        while self.app.state() != state {
+        while self.state() != state {
             assert!(self.now.since(start) < limit, "not {state:?} within {limit:?}: {}", self.summary());
             self.run_for(Duration::from_millis(100));
         }
@@ -141,6 +147,10 @@ impl World {
         self.app.handle_attempt(self.now, check, outcome);
     }
 
+    fn state(&self) -> AppState {
+        self.app.findings().state
+    }
+
     fn summary(&self) -> String {
         self.app.summary(self.now)
     }
@@ -158,11 +168,11 @@ fn states_are_written_and_read_alike() {
 fn an_app_is_unknown_until_all_its_checks_have_a_verdict() {
     let (web, db) = (tcp(80), exec("/bin/db"));
     let mut world = World::new(config(vec![web.clone(), db.clone()]));
-    assert_eq!((world.app.state(), world.summary()), (AppState::Unknown, "not checked yet".into()));
+    assert_eq!((world.state(), world.summary()), (AppState::Unknown, "not checked yet".into()));
     world.answer(&db, None);
     world.run_for(secs(14));
     assert_eq!(world.app.checks().next().unwrap().state(), AppState::Up);
-    assert_eq!(world.app.state(), AppState::Unknown);
+    assert_eq!(world.state(), AppState::Unknown);
     world.answer(&db, Some(true));
     assert!(world.run_until(AppState::Up, secs(30)) > Duration::ZERO);
     assert_eq!(world.summary(), "passed");
@@ -205,14 +215,12 @@ fn the_summary_describes_the_worst_check() {
         said.push(world.summary());
     }
     said.dedup();
-    said.retain(|line| !line.starts_with("held") || line == "held for 15s more");
     let expected = [
         "passed",
         "1/3 failed: connection refused",
         "2/3 failed: connection refused",
         "3/3 failed: connection refused",
         "1/2 passed",
-        "held for 15s more",
         "passed",
     ];
     assert_eq!(said, expected);
@@ -243,7 +251,7 @@ fn failures_within_grace_do_not_count() {
     let mut world = World::new(Config { grace: secs(60), ..config(vec![web.clone()]) });
     world.answer(&web, Some(false));
     world.run_for(secs(59));
-    assert_eq!(world.app.state(), AppState::Unknown);
+    assert_eq!(world.state(), AppState::Unknown);
     assert_eq!(world.summary(), "does not count yet: connection refused");
     assert!(world.run_until(AppState::Down, secs(40)) > secs(15));
 }
@@ -259,53 +267,14 @@ fn grace_ends_once_the_app_is_up() {
 }
 
 #[test]
-fn a_returning_instance_is_held_and_says_for_how_long() {
-    let web = tcp(80);
-    let mut world = World::up_after(vec![web.clone()], secs(20));
-    world.answer(&web, Some(false));
-    world.run_until(AppState::Down, secs(40));
-    world.answer(&web, Some(true));
-    let down = world.app.since();
-    let took = world.run_until(AppState::Up, secs(60));
-    assert!(took >= secs(15) + secs(10), "{took:?}");
-    assert!(world.app.since() > down);
-}
-
-#[test]
-fn a_forced_state_covers_the_checks_until_it_expires() {
-    let mut world = World::up_after(vec![tcp(80)], secs(20));
-    let until = world.now + secs(60);
-    world.app.force(world.now, Some(AppState::Down), Some(until));
-    assert_eq!((world.app.state(), world.app.is_forced()), (AppState::Down, true));
-    assert_eq!((world.app.since(), world.app.forced_until()), (world.now, Some(until)));
-    world.run_for(secs(59));
-    assert_eq!((world.app.state(), world.summary()), (AppState::Down, "passed".into()));
-    world.run_for(secs(1));
-    assert_eq!((world.app.state(), world.app.is_forced()), (AppState::Up, false));
-    assert_eq!(world.app.since(), until);
-}
-
-#[test]
-fn maintenance_is_shown_as_such_and_ends_at_once() {
-    let mut world = World::up_after(vec![tcp(80)], secs(20));
-    world.app.force(world.now, Some(AppState::Maint), None);
-    world.run_for(secs(100));
-    assert_eq!((world.app.state(), world.app.is_forced()), (AppState::Maint, false));
-    world.app.force(world.now, None, None);
-    assert_eq!(world.app.state(), AppState::Up);
-}
-
-#[test]
 fn an_app_without_checks_has_no_instance_and_nothing_to_do() {
-    let mut world = World::new(config(vec![]));
+    let world = World::new(config(vec![]));
     assert!(!world.app.has_instance() && world.app.is_idle());
-    assert_eq!((world.app.state(), world.app.next_deadline()), (AppState::Unknown, None));
-    world.app.force(Instant::ZERO, Some(AppState::Up), None);
-    assert_eq!(world.app.state(), AppState::Unknown);
+    assert_eq!((world.state(), world.app.next_deadline()), (AppState::Unknown, None));
 }
 
 #[test]
-fn checks_that_stay_keep_their_counters_and_the_state() {
+fn checks_that_stay_keep_their_counters() {
     let (web, db) = (tcp(80), tcp(5432));
     let mut world = World::up_after(vec![web.clone()], secs(20));
     let passes = world.app.checks().next().unwrap().passes();
@@ -313,7 +282,7 @@ fn checks_that_stay_keep_their_counters_and_the_state() {
     world.answer(&db, Some(false));
     world.reconfigure(config(vec![db.clone(), slower]));
     assert_eq!(world.app.checks().nth(1).unwrap().passes(), passes);
-    assert_eq!(world.app.state(), AppState::Up, "a new check has no verdict yet");
+    assert_eq!(world.state(), AppState::Unknown, "a new check has no verdict yet");
     world.run_until(AppState::Down, secs(40));
     assert!(world.log.contains(&"start 1".into()), "a new check has a new number");
 }
@@ -322,7 +291,7 @@ fn checks_that_stay_keep_their_counters_and_the_state() {
 fn an_app_whose_checks_were_all_replaced_starts_over() {
     let mut world = World::up_after(vec![tcp(80)], secs(20));
     world.reconfigure(config(vec![tcp(81)]));
-    assert_eq!(world.app.state(), AppState::Unknown);
+    assert_eq!(world.state(), AppState::Unknown);
     world.run_until(AppState::Up, secs(20));
 }
 
@@ -351,7 +320,7 @@ fn a_check_that_comes_back_waits_for_its_old_program() {
     world.run_for(secs(10));
     world.reconfigure(config(vec![]));
     world.reconfigure(config(vec![db.clone()]));
-    assert_eq!(world.app.state(), AppState::Unknown);
+    assert_eq!(world.state(), AppState::Unknown);
     world.answer(&db, Some(true));
     // World::perform asserts that runs of one target do not overlap.
     world.run_until(AppState::Up, secs(40));
@@ -369,7 +338,6 @@ enum Event {
     Answer(u16, Option<bool>),
     Pass(u64),
     Reconfigure(u8),
-    Force(Option<bool>, u64),
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -377,7 +345,6 @@ fn event() -> impl Strategy<Value = Event> {
         (0u16..3, any::<Option<bool>>()).prop_map(|(at, answer)| Event::Answer(at, answer)),
         (1u64..90).prop_map(Event::Pass),
         any::<u8>().prop_map(Event::Reconfigure),
-        (any::<Option<bool>>(), 1u64..60).prop_map(|(to, secs)| Event::Force(to, secs)),
     ]
 }
 
@@ -399,16 +366,12 @@ proptest! {
                     let some = all.iter().enumerate().filter(|(i, _)| mask >> i & 1 == 1);
                     world.reconfigure(config(some.map(|(_, check)| check.clone()).collect()));
                 }
-                Event::Force(to, time) => {
-                    let to = to.map(|up| if up { AppState::Up } else { AppState::Down });
-                    world.app.force(world.now, to, Some(world.now + secs(time)));
-                }
             }
         }
         world.reconfigure(config(all.to_vec()));
         all.iter().for_each(|check| world.answer(check, Some(true)));
         world.run_for(secs(700));
-        prop_assert_eq!(world.app.state(), AppState::Up);
+        prop_assert_eq!(world.state(), AppState::Up);
         prop_assert!(world.app.is_idle());
     }
 }
@@ -438,8 +401,8 @@ impl World {
         }
         let (first, _) = self.app.checks().find_map(Schedule::last).expect("it has run");
         self.run_for(secs(60));
-        assert_eq!(self.app.state(), AppState::Down);
-        self.app.since().since(first)
+        assert_eq!(self.state(), AppState::Down);
+        self.changed_at.since(first)
     }
 }
 
@@ -460,11 +423,11 @@ fn a_check_runs_at_once_when_its_listener_goes_and_when_it_returns() {
     let stopped = world.now;
     world.answer(&fast(), Some(false));
     world.run_with_listener(secs(30), false);
-    assert_eq!((world.app.state(), world.app.since().since(stopped)), (AppState::Down, secs(6)));
+    assert_eq!((world.state(), world.changed_at.since(stopped)), (AppState::Down, secs(6)));
     let started = world.now;
     world.answer(&fast(), Some(true));
     world.run_with_listener(secs(30), true);
-    assert_eq!((world.app.state(), world.app.since().since(started)), (AppState::Up, secs(3 + 15)));
+    assert_eq!((world.state(), world.changed_at.since(started)), (AppState::Up, secs(3)));
 }
 
 #[test]
@@ -476,7 +439,7 @@ fn a_listener_that_comes_and_goes_does_not_hasten_the_fall() {
         world
             .run_with_listener(Duration::from_millis(if second == 5 { 900 } else { 1_000 }), second % 2 == 1);
     }
-    assert_eq!(world.app.state(), AppState::Up);
+    assert_eq!(world.state(), AppState::Up);
 }
 
 #[test]
@@ -486,5 +449,5 @@ fn a_check_that_passes_without_a_listener_causes_one_lookup_for_each_run() {
     let passes = |world: &World| world.app.checks().map(|check| check.passes()).sum::<u16>();
     let before = passes(&world);
     assert_eq!(world.run_with_listener(secs(100), false), 10);
-    assert_eq!((world.app.state(), passes(&world) - before), (AppState::Up, 10));
+    assert_eq!((world.state(), passes(&world) - before), (AppState::Up, 10));
 }

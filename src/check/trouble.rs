@@ -131,22 +131,28 @@ impl Trouble {
             self.points = (self.points + FAILURE_POINTS).min(FLAKY_POINTS);
         }
 
-        // Raise the level. Three things suggest strain: failures that return, a late answer, and a timeout after the
-        // app has been getting slower.
+        // Raise the level. Two kinds of failure suggest strain: those that return, and a timeout after the app has been
+        // getting slower.
         if self.points == FLAKY_POINTS {
             self.level = TroubleLevel::Flaky;
-        } else if is_relapse || failure.is_late || timed_out_when_busy {
+        } else if is_relapse || timed_out_when_busy {
             self.level = self.level.max(TroubleLevel::Suspected);
         }
 
         self.has_been_down |= failure.is_down;
         if failure.is_late {
-            self.delay = Some(failure.took);
+            self.add_late_answer(failure.took);
         }
         self.failed_at = now;
         self.cause = failure.cause.into();
         self.failures += 1;
         self.count_check();
+    }
+
+    /// Records a right answer after the timeout, which suggests strain.
+    pub(super) fn add_late_answer(&mut self, took: Duration) {
+        self.delay = Some(took);
+        self.level = self.level.max(TroubleLevel::Suspected);
     }
 
     /// Whether a new burst would be a *relapse*: a return of the failures that is a sign of strain.

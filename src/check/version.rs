@@ -100,7 +100,7 @@ impl App {
         self.version.running = None;
         if self.config.version.is_some() {
             self.version.last = Reading::of(outcome);
-            self.update_state(now);
+            self.update_findings(now);
         }
     }
 

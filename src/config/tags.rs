@@ -100,7 +100,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> NameUse {
             | Name::Finding(_)
             | Name::Latest(_)
             | Name::Strain(_)
-            | Name::MissingText(_)
+            | Name::Unexpected(_)
             | Name::Release
             | Name::Content(_)
             | Name::Copy(_)

@@ -4,7 +4,6 @@
 //! is a substitute to move to. This file finds the substitutes, and `delivery/fence/` runs the handler that refuses.
 
 use super::addresses::Address;
-use super::ranking::Verdict;
 use super::ranking::site::takes_more_visitors;
 use super::{AppPolicy, Verify};
 use crate::check::{self, AppState};
@@ -54,9 +53,9 @@ fn is_down_by_checks(server: &Instance) -> bool {
 }
 
 /// Whether `other` may have the same fault as this server, `own`. That is so if `other` is suspected or has just failed
-/// a check. It is also so if the pages of both lack the text that the checks look for (`Mismatch`).
+/// a check. It is also so if the usual answers of both are unexpected.
 fn may_share_fault(other: &Instance, own: &Instance) -> bool {
-    other.may_have_failed() || (other.report.lacks_text && own.verdict() == Verdict::Mismatch)
+    other.may_have_failed() || (other.report.unexpected.is_some() && own.report.unexpected.is_some())
 }
 
 /// The ports at which this node is known to serve an app: those of its checks, and that of its `verify` setting. When

@@ -26,6 +26,7 @@ mod reason_text;
 pub mod role;
 pub mod self_check;
 pub mod settle;
+pub mod standing;
 pub mod stranger;
 pub mod verify;
 pub mod voters;

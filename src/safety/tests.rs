@@ -4,6 +4,7 @@ mod backup;
 mod decide;
 mod fence;
 mod instance;
+mod local;
 mod node_rules;
 mod ranking;
 mod site;

@@ -59,7 +59,7 @@ pub enum Name<'a> {
     /// How this app is doing, while it fails only some checks.
     Strain(&'a str),
     /// This app's last page has lacked the text that its check looks for.
-    MissingText(&'a str),
+    Unexpected(&'a str),
     /// The last release that the node got from `scripts/deploy`.
     Release,
     /// Which release of this app the node serves: a hash of the content that the app's `version` setting points to, and

@@ -53,7 +53,7 @@ impl<'a> Name<'a> {
             .chain(after_dot.strip_prefix("q.").map(Finding))
             .chain(after_dot.strip_prefix("l.").map(Latest))
             .chain(after_dot.strip_prefix("s.").map(Strain))
-            .chain(after_dot.strip_prefix("b.").map(MissingText))
+            .chain(after_dot.strip_prefix("b.").map(Unexpected))
             .chain(after_dot.strip_prefix("v.").map(Content))
             .chain(after_dot.strip_prefix("d.").map(Copy))
             .chain(after_dot.strip_prefix("o.").map(HeldOut))
@@ -89,7 +89,7 @@ impl<'a> Name<'a> {
             Self::Finding(app) => ("w.q.", app),
             Self::Latest(app) => ("w.l.", app),
             Self::Strain(app) => ("w.s.", app),
-            Self::MissingText(app) => ("w.b.", app),
+            Self::Unexpected(app) => ("w.b.", app),
             Self::Release => ("t.release", ""),
             Self::Content(app) => ("w.v.", app),
             Self::Copy(app) => ("w.d.", app),

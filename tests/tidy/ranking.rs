@@ -42,7 +42,7 @@ fn reports_read_only_the_server_status() {
 /// `config/tags.rs` only keeps the operator from using their names.
 #[test]
 fn one_file_reads_and_writes_the_tags_of_the_ranking() {
-    for tag in ["Name::Finding", "Name::Strain", "Name::Latest", "Name::MissingText", "Name::HeldOut"] {
+    for tag in ["Name::Finding", "Name::Strain", "Name::Latest", "Name::Unexpected", "Name::HeldOut"] {
         assert_eq!(files_with(tag), ["config/tags.rs", "safety/ranking/tags.rs"], "{tag}");
     }
 }

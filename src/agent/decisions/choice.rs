@@ -6,15 +6,15 @@
 
 use crate::agent::OwnApp;
 use crate::agent::inputs::evidence::Evidence;
-use crate::agent::inputs::{copies, failures};
+use crate::agent::inputs::failures;
 use crate::delivery::AppDecision;
 use crate::safety::ranking::OutageSigns;
-use crate::safety::ranking::standing::Situation;
+use crate::safety::standing::Situation;
 
 /// Updates the app's state `own` from its `decision`. Returns whether an input of the decision has changed by that, so
 /// that the decision must be made again.
 pub fn apply(evidence: Evidence<'_>, own: &mut OwnApp, decision: &AppDecision) -> bool {
-    let Evidence { now, me, membership, rules } = evidence;
+    let Evidence { now, me, rules, .. } = evidence;
     let may_act = rules.may_act.is_ok();
     // This updates the number that orders the app's servers by how recently they have failed.
     let mut has_changed = failures::update_last_failure(evidence, own, decision);
@@ -37,7 +37,6 @@ pub fn apply(evidence: Evidence<'_>, own: &mut OwnApp, decision: &AppDecision) -
         // How much the site needs this server, and what the last checks of the other servers say.
         need: decision.need,
         outage: OutageSigns::of(&decision.instances, me),
-        is_version_awaited: copies::is_version_awaited(membership, own),
         may_act,
         is_unpublished,
         is_desired: decision.overall.desires(me),

@@ -172,7 +172,6 @@ impl NodeRules {
                 healthy_peers,
                 request: None,
                 needs_reply: false,
-                ignores_text: false,
                 every,
             }
         };

@@ -79,7 +79,7 @@ impl Inputs<'_> {
         fence::App {
             me: &self.identity.node,
             may_act: self.evidence.rules.may_act.is_ok(),
-            answers_wrongly: own.checks.answers_wrongly(),
+            answers_wrongly: own.findings().answers_wrongly,
             instances: &ranked.servers,
             published: own.shared_record(self.delivery).map_or(&[], Record::addresses),
         }
@@ -126,6 +126,6 @@ impl Inputs<'_> {
 /// The ports that must stay open for this app when another app makes the server refuse visitors. An app that is down and
 /// gives wrong answers needs none.
 fn serving_ports(own: &OwnApp) -> Vec<u16> {
-    let is_broken = own.checks.answers_wrongly() && own.state() == AppState::Down;
+    let is_broken = own.findings().answers_wrongly && own.state() == AppState::Down;
     if is_broken { Vec::new() } else { fence::ports(own.checks.config(), &own.policy) }
 }

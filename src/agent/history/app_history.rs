@@ -34,7 +34,7 @@ pub struct AppHistory {
 impl AppHistory {
     /// Hands the new failed time of `app` to the sampler, unless the span of an outage covers it. `node` is this node,
     /// and `time` is the current time in Unix seconds.
-    pub(super) fn count_failures(&mut self, app: &App, node: &str, time: u32) {
+    pub(super) fn count_failures(&mut self, app: &App, is_forced: bool, node: &str, time: u32) {
         let uncounted = self.sampler.uncounted(app.failed_time());
         if uncounted.is_zero() {
             return;
@@ -47,7 +47,7 @@ impl AppHistory {
 
         match find(&self.spans, node).map(|own| own.observation.state) {
             // An operator has overruled the checks, so their failures are discarded.
-            _ if app.is_forced() => self.sampler.skip(app.failed_time()),
+            _ if is_forced => self.sampler.skip(app.failed_time()),
             // Leave the failures for a later call.
             Some(State::Up | State::Recovered) if awaits_verdict => {}
             Some(State::Up | State::Recovered | State::Flaky) => self.sampler.count(time, app.failed_time()),

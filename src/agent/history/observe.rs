@@ -120,9 +120,7 @@ impl Agent {
 /// Whether the web server here passes the app's visitors on to another server.
 fn proxies_visitors(own: &OwnApp, app: &AppDecision, local: &Instance) -> bool {
     let has_taker = app.instances.iter().any(|other| takes_over(other, local));
-    // The hand-over must have passed its test. `lacks_text` means that no server's page has the text that the check
-    // expects.
-    own.hand_over.protection.works() && has_taker && !app.lacks_text()
+    own.hand_over.protection.works() && has_taker && app.unexpected().is_none()
 }
 
 /// Whether the set has an address of the instance's node.

@@ -45,7 +45,7 @@ impl Agent {
         let time = self.history.process_time(now);
         let mut new_spans = self.observe_app(now, &self.apps[index], &self.decisions[index]);
 
-        let OwnApp { checks, history, .. } = &mut self.apps[index];
+        let OwnApp { checks, history, standing, .. } = &mut self.apps[index];
         // A sample lies within one span of this node's own row, so it ends when that span does.
         let ends_sample =
             find(&history.spans, &self.identity.node).is_none_or(|old| !is_continued(old, &new_spans));
@@ -53,7 +53,7 @@ impl Agent {
             // A check's failed time is usually added with its next result, which would come too late for this sample.
             // So add the time up to now.
             checks.count_outage_until(now);
-            history.count_failures(checks, &self.identity.node, time);
+            history.count_failures(checks, standing.local.is_forced(), &self.identity.node, time);
         }
 
         // Make the lines of the spans that have ended, and of the sample.
@@ -96,8 +96,8 @@ impl Agent {
         let length = self.history.schedule.sample_length(now);
         let node = &self.identity.node;
 
-        for OwnApp { checks, history, .. } in &mut self.apps {
-            history.count_failures(checks, node, time);
+        for OwnApp { checks, history, standing, .. } in &mut self.apps {
+            history.count_failures(checks, standing.local.is_forced(), node, time);
             if history.sampler.is_older_than(time, length) {
                 self.history.journal.append(&history.close_sample(&checks.config().name, node, time));
             }

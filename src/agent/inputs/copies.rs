@@ -12,9 +12,10 @@ use crate::agent::{Agent, OwnApp};
 use crate::check::AppState;
 use crate::check::version::Reading;
 use crate::delivery::{Delivery, EventKind};
-use crate::membership::{Member, Membership};
+use crate::membership::Membership;
 use crate::safety::copies::{self, CopyFacts, CopyState, Peer, Version};
-use crate::safety::ranking::tags::{HeldOut, has_reported_missing_text};
+use crate::safety::ranking::site::OtherAnswers;
+use crate::safety::ranking::tags::HeldOut;
 use crate::tags::Name;
 use crate::time::Instant;
 
@@ -54,6 +55,8 @@ impl Agent {
         // True while a turn's command may have changed the site here, and has not succeeded yet.
         let is_in_release = self.operator.overrides.list().any(|entry| entry.is_unproven(own.name()));
         // Take this server's content from the last reading of the app's `version`.
+        let is_unexpected = own.checks.findings().unexpected.is_some();
+        let other_answers = own.standing.situation.need.other_answers;
         match own.checks.version() {
             // Nothing can be judged before the first reading, so stop the timer of the alarm.
             Reading::Pending => return own.site_version.pause(),
@@ -61,6 +64,8 @@ impl Agent {
             Reading::Unreadable => {}
             // The release may still be taken back. The old content would then look like the newest, so wait.
             Reading::Hash(_) if is_in_release => {}
+            // An error page is no content.
+            Reading::Hash(_) if is_unexpected && other_answers != OtherAnswers::NoBetter => {}
             Reading::Hash(hash) => own.site_version.handle_content(hash, &peers),
         }
 
@@ -71,15 +76,15 @@ impl Agent {
         }
 
         // An app whose checks say down may still stay in, as during an overload. It has then not failed.
-        // Nor has it failed if it lacks only the text, like all others. Its checks are about to go by the status alone.
-        let lacks_common_text =
-            own.checks.findings().is_mismatch && all_others_lack_text(&self.membership, me, own.name());
-        let has_failed = own.checks.state() == AppState::Down && !own.can_serve() && !lacks_common_text;
+        // Nor has it failed if its answer is unexpected, and no other server's is known to be better.
+        let may_be_tolerated = is_unexpected && other_answers != OtherAnswers::Better;
+        let has_failed =
+            own.standing.local.state() == AppState::Down && !own.can_serve() && !may_be_tolerated;
         let facts = CopyFacts {
             release: self.identity.release,
             peers: &peers,
             has_all_tags: self.membership.members().all(has_current_tags),
-            is_unreadable: own.checks.version() == Reading::Unreadable,
+            is_unreadable: own.checks.version() == Reading::Unreadable && !is_unexpected,
             has_failed,
             // Set if a runner announces that the hold keeps this server out of DNS.
             is_held_out: HeldOut::announced(&self.membership).iter().any(|(node, _)| **node == **me),
@@ -137,24 +142,6 @@ pub fn report(now: Instant, me: &str, own: &mut OwnApp, delivery: &mut Delivery)
     }
     own.logged_copy_alarm = kind.is_alarm();
     Some(event_text::of_own_app(now, kind, own.name(), &text))
-}
-
-/// Whether a new server is kept out as an old copy, while this server's announced version may be out of date. A server
-/// reads its version only after a right answer to its check.
-pub fn is_version_awaited(membership: &Membership, own: &OwnApp) -> bool {
-    let is_waiting = |member: &Member| {
-        member.state.is_running()
-            && member.tags().has(Name::Newcomer)
-            && copies::is_kept_out(member, own.name())
-    };
-    own.checks.state() == AppState::Down && membership.members().any(is_waiting)
-}
-
-/// Whether no other running server of the app has the text that its checks look for.
-fn all_others_lack_text(membership: &Membership, me: &str, app: &str) -> bool {
-    let others =
-        membership.members().filter(|member| *member.name != *me && member.tags().has(Name::App(app)));
-    others.filter(|member| member.state.is_running()).all(|member| has_reported_missing_text(member, app))
 }
 
 /// The other servers of the app. Failed ones are included, because their last tags still show which release they have.

@@ -40,13 +40,14 @@ impl<'a> Evidence<'a> {
         let answered_at = key.as_ref().and_then(|key| probes.answered_at(key));
         let result = if key.is_some() { self.probe_result(own, instance) } else { Probe::Failed };
         // A suspect's tags may be out of date, so the deadtime rule's probe speaks for its page.
-        let suspect_lacks_text = self.watch_of(instance).is_some()
-            && probes.lacked_text(&ProbeKey::node(own.name(), &instance.node, Purpose::Suspect(0)));
+        let suspect_key = |_| ProbeKey::node(own.name(), &instance.node, Purpose::Suspect(0));
+        let keys = self.watch_of(instance).map(suspect_key).into_iter().chain(key.clone());
+        let unexpected = keys.filter_map(|key| probes.unexpected(&key)).min();
 
         Probed {
             result,
             // `Probed` explains the fields.
-            lacks_text: suspect_lacks_text || key.as_ref().is_some_and(|key| probes.lacked_text(key)),
+            unexpected,
             shares_error: key.as_ref().is_some_and(|key| probes.shared_error(key)),
             is_only_open: key.is_some_and(|key| probes.was_only_open(&key)),
             // A success counts for as long as one of the app's checks would still take the app for merely busy.

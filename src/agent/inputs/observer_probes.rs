@@ -59,7 +59,6 @@ pub fn server_probes(
             healthy_peers: Vec::new().into(),
             request: None,
             needs_reply: false,
-            ignores_text: false,
             every,
         }
     });

@@ -88,7 +88,7 @@ impl Logged {
     /// Returns the event for a change in the state of the whole site.
     pub fn of_site(&mut self, now: Instant, app: &AppDecision) -> Option<Event> {
         let has_maintenance = app.instances.iter().any(|server| server.in_maintenance());
-        let current = SiteCondition { state: app.site, lacks_text: app.lacks_text() };
+        let current = SiteCondition { state: app.site, unexpected: app.unexpected() };
         site_text::of_change(now, &app.name, &mut self.site, current, has_maintenance)
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::agent::logging::events::Event;
 use crate::agent::logging::names::LogEvent;
+use crate::check::attempt::Unexpected;
 use crate::control::Level;
 use crate::safety::ranking::site::SiteState;
 use crate::time::Instant;
@@ -10,14 +11,17 @@ use crate::time::Instant;
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct SiteCondition {
     pub state: SiteState,
-    /// Set if the site counts as down although servers answer, because their page lacks the text that the check expects.
-    pub lacks_text: bool,
+    /// Set if the site counts as down although servers answer, because that is not the answer that the check expects.
+    pub unexpected: Option<Unexpected>,
 }
 
-/// The words that follow "the site is". [`SiteCondition`] explains `lacks_text`.
-pub fn describe(state: SiteState, lacks_text: bool) -> &'static str {
+/// The words that follow "the site is". [`SiteCondition`] explains `unexpected`.
+pub fn describe(state: SiteState, unexpected: Option<Unexpected>) -> &'static str {
     match state {
-        SiteState::Down if lacks_text => {
+        SiteState::Down if unexpected == Some(Unexpected::Status) => {
+            "answering, but no server gives the expected status; fix the site, or change the check"
+        }
+        SiteState::Down if unexpected.is_some() => {
             "answering, but no server has the expected text; fix the page, or the text in the check"
         }
         SiteState::Unknown => "in an unknown state",
@@ -41,7 +45,7 @@ pub fn of_change(
     current: SiteCondition,
     has_maintenance: bool,
 ) -> Option<Event> {
-    let SiteCondition { state, lacks_text } = current;
+    let SiteCondition { state, unexpected } = current;
     if current == *logged || state == SiteState::Unknown {
         return None;
     }
@@ -55,7 +59,7 @@ pub fn of_change(
         SiteState::Well | SiteState::Maintenance | SiteState::Unknown => Level::Info,
     };
 
-    let mut text = format!("the site {app} is {}", describe(state, lacks_text));
+    let mut text = format!("the site {app} is {}", describe(state, unexpected));
     if state == SiteState::Well && has_maintenance {
         text += " on the servers that are not in maintenance";
     }

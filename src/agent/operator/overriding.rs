@@ -51,10 +51,10 @@ impl Agent {
         for own in &mut self.apps {
             let found = self.operator.overrides.of_own(own.name());
             let until = found.and_then(|entry| entry.until).map(|(at, _)| at);
-            own.checks.force(now, found.map(|entry| entry.state), until);
+            own.force(now, found.map(|entry| entry.state), until);
         }
         self.needs_pass = true;
-        self.drain_checks();
+        self.drain_checks(now);
     }
 
     /// Ends the overrides whose time is up. Three things that belong to a turn expire here too: the claim to it, the

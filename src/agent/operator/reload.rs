@@ -127,7 +127,7 @@ impl Agent {
             own.checks.reconfigure(own.checks.config().unserved(), &mut self.rng, now);
             self.removed_apps.push(own);
         }
-        self.drain_checks();
+        self.drain_checks(now);
     }
 
     /// The notes that tell the operator when each changed handler's settings take effect. If there are more than three,
@@ -150,12 +150,15 @@ impl Agent {
 fn reconfigure_app(now: Instant, own: &mut OwnApp, config: AppConfig, rng: &mut Rng) {
     // Leave unchanged checks alone, because reconfiguring gives the app its time to come up (`grace`) again.
     if *own.checks.config() != config.check {
-        own.checks.reconfigure(config.check, rng, now);
+        if !own.checks.reconfigure(config.check, rng, now) {
+            own.standing.handle_new_checks();
+        }
         // New checks start without the old ones' failures, because those may have been the checks' own fault. But an
         // overload goes on. So if the app is kept in DNS despite its failures, the new checks begin with that strain.
         if own.standing.despite_failures.is_in() {
             own.checks.resume(now, Strain::Kept);
         }
+        own.standing.handle_checks(now, &own.checks);
     }
     own.policy = config.policy;
     own.publish = config.publish;

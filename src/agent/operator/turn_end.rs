@@ -145,6 +145,7 @@ impl Agent {
                     // hold.
                     let is_tested = !entry.was(StateBefore::Down);
                     own.checks.forget_failures(now, is_tested);
+                    own.standing.handle_repair(now, &own.checks, is_tested);
                 }
                 entry.change_stage(|_| TurnStage::Checking);
             }

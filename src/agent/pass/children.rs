@@ -81,7 +81,7 @@ impl Agent {
     fn may_write_marks(&self) -> bool {
         // Some apps are neither up nor down yet, and all of those have failed their latest check.
         let mut starting = self.apps.iter().filter(|own| own.awaits_checks()).peekable();
-        let fails_to_start = starting.peek().is_some() && starting.all(|own| own.checks.has_just_failed());
+        let fails_to_start = starting.peek().is_some() && starting.all(|own| own.findings().has_just_failed);
         // A primary or standby is in a stage in which it must take no writes, for example because it has no data yet.
         let must_refuse_writes =
             self.apps.iter().any(|own| !matches!(own.role.stage, Stage::Ready | Stage::New));

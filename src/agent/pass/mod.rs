@@ -116,7 +116,7 @@ impl Agent {
         self.update_probes(now, probes);
 
         self.record_history(now);
-        self.drain_checks();
+        self.drain_checks(now);
 
         // Start the handlers and other children that are due, and announce the new runs in the tags.
         self.with_world(now, |delivery, world| delivery.update(now, world));

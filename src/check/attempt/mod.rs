@@ -7,7 +7,7 @@ mod outcome;
 mod target;
 
 pub use exec::{EXIT_NO_RESOURCES, Exit, exec_outcome};
-pub use outcome::{Expiry, Outcome, Remarks, clean};
+pub use outcome::{Expiry, Outcome, Remarks, Unexpected, clean};
 pub use target::{Body, ExecTarget, Extras, HttpTarget, Target, Tls, host_of};
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! How one attempt of a check or a probe has ended. The rules go by the kind of outcome, and the operator sees its text.
 //! For example, a closed port and a timeout both fail a check, but only the timeout may be a sign of load.
 
+use crate::encoding::names::names;
 use crate::limits::REASON_MAX;
 use crate::text::{ELLIPSIS, shortened};
 
@@ -52,11 +53,20 @@ impl Outcome {
         }
     }
 
-    /// Turns a mismatch into a pass with the remark `lacks_text`. Other outcomes are returned unchanged.
-    pub fn ignoring_text(self) -> Self {
+    /// How the answer differs from the expected one, if the server has answered with a status below 500.
+    pub fn unexpected(&self) -> Option<Unexpected> {
         match self {
-            Self::Mismatch(text, remarks) => Self::PassWith(text, Remarks { lacks_text: true, ..remarks }),
-            other => other,
+            Self::Mismatch(..) => Some(Unexpected::Text),
+            Self::Wrong(_) => Some(Unexpected::Status),
+            _ => self.remarks().unexpected,
+        }
+    }
+
+    /// Turns an unexpected answer into a pass with that remark. Other outcomes are returned unchanged.
+    pub fn accepted(self) -> Self {
+        match self.unexpected() {
+            None => self,
+            unexpected => Self::PassWith(self.text().into(), Remarks { unexpected, ..self.remarks() }),
         }
     }
 
@@ -97,9 +107,19 @@ pub struct Remarks {
     pub certificate_hash: u32,
     /// The answer came after a redirect from the name to its `www`, or back.
     pub was_redirected: bool,
-    /// The body lacked the text that the check expects, but the attempt was allowed to pass. That is allowed while no
-    /// server of the site has the text.
-    pub lacks_text: bool,
+    /// The answer was unexpected, and has passed because it is the app's usual one.
+    pub unexpected: Option<Unexpected>,
+}
+
+names! {
+    /// How an answer differs from the one that a check expects, from best to worst. The names are those of the tag `w.b.APP`.
+    #[derive(PartialOrd, Ord)]
+    pub enum Unexpected {
+        /// The status is an accepted 2xx, but the body lacks the text.
+        Text = "1",
+        /// The status is below 500 and not an accepted one, or the response is malformed.
+        Status = "status",
+    }
 }
 
 /// When a server's certificate expires.

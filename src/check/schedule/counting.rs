@@ -8,12 +8,12 @@
 use core::time::Duration;
 
 use super::Schedule;
-use super::patience::PATIENCE_MAX;
+use super::late::WAIT_MAX;
 use crate::check::AppState;
-use crate::check::attempt::Outcome;
+use crate::check::attempt::{Outcome, Target};
 use crate::check::loss::Visit;
-use crate::check::score::silence_max;
-use crate::check::trouble::FailedRun;
+use crate::check::score::{Score, silence_max};
+use crate::check::trouble::{FailedRun, TroubleLevel};
 use crate::time::{Instant, duration};
 
 /// What is known about a run that has ended, apart from its outcome.
@@ -32,6 +32,7 @@ struct EndedRun {
 impl Schedule {
     /// Records the result of a run. `failures_count` is false while the app is starting.
     pub(super) fn count(&mut self, now: Instant, mut outcome: Outcome, took: Duration, failures_count: bool) {
+        outcome = self.count_unexpected(now, outcome, failures_count);
         let run = EndedRun {
             took,
             is_late: outcome.passed() && took > self.config.timeout,
@@ -40,16 +41,13 @@ impl Schedule {
             follows_pass: self.streak.passes > 0,
             was_down: self.streak.state == AppState::Down,
         };
-        if outcome.passed() {
-            self.note_right_answer(&outcome);
-        }
-        if run.is_late {
+        if run.is_late || (run.is_timeout && !outcome.passed() && self.late.delay(now).is_some()) {
             outcome = Outcome::Fail(format!("slower than {}", duration::exact(self.config.timeout)).into());
         }
 
-        // Any retry of an error response is over. `patience` decides from this result how long the next run may wait.
+        // Any retry of an error response is over.
         self.is_confirming = false;
-        self.patience.handle_result(&outcome, run.is_timeout, self.halfway_to(now));
+        self.follow_timeouts(now, &outcome, &run);
         self.streak.add(now, &outcome, &self.config, failures_count);
         if outcome.passed() {
             self.failing_since = None;
@@ -60,20 +58,38 @@ impl Schedule {
         let visit = self.update_score(now, &outcome, &run, failures_count);
         // The run stands for the time since the previous one, but for at most `silence_max` (60 s by default).
         self.loss.add(now - took, visit, silence_max(&self.config));
-        // The time that this run has spent waiting counts as failed too, up to `PATIENCE_MAX`, the longest wait of a
-        // run.
+        // The time that this run has spent waiting counts as failed too.
         if visit == Visit::Failed {
-            self.loss.extend_failure(now, PATIENCE_MAX);
+            self.loss.extend_failure(now, WAIT_MAX);
         }
         self.last = Some((now, outcome));
         self.hang_watch.has_counted = false;
     }
 
-    /// Notes what a right answer shows, even a late one.
-    fn note_right_answer(&mut self, outcome: &Outcome) {
-        // Status 429 passes without showing the page, so it says nothing about the expected text.
-        if !outcome.remarks().is_rate_limited {
-            self.lacks_text = outcome.remarks().lacks_text;
+    /// Counts the run for the streak of unexpected answers. Returns it as a pass if it makes its answer the usual one.
+    fn count_unexpected(&mut self, now: Instant, outcome: Outcome, failures_count: bool) -> Outcome {
+        let was_expected = self.unexpected.usual.is_none();
+        self.unexpected.add(now, &outcome, &self.config, failures_count);
+
+        if was_expected && self.unexpected.usual.is_some() {
+            self.streak.set_up(&self.config);
+            if self.score.level() == TroubleLevel::Steady {
+                self.score = Score::default();
+            }
+        }
+        self.interpret(outcome)
+    }
+
+    /// Asks for a late answer while runs time out, or gives that up.
+    fn follow_timeouts(&mut self, now: Instant, outcome: &Outcome, run: &EndedRun) {
+        self.has_timed_out = !outcome.passed() && (self.has_timed_out || run.is_timeout);
+        // An app that gives errors at once may still answer its other requests late.
+        let may_be_slow = run.is_timeout || (self.has_timed_out && self.score.still_answers(now));
+
+        if outcome.passed() || matches!(outcome, Outcome::Closed(_)) {
+            self.late.cancel(now);
+        } else if may_be_slow && matches!(self.config.target, Target::Http(_)) {
+            self.late.want(now);
         }
     }
 
@@ -83,7 +99,6 @@ impl Schedule {
         if self.failing_since.is_none() {
             self.failing_since = Some(self.halfway_to(now));
         }
-        self.lacks_text |= self.streak.state == AppState::Down && matches!(outcome, Outcome::Mismatch(..));
     }
 
     /// Updates the score, and returns what a visitor would have got in place of this run.
@@ -94,7 +109,6 @@ impl Schedule {
         run: &EndedRun,
         failures_count: bool,
     ) -> Visit {
-        self.score.handle_run_end();
         // If this machine lacks the resources to start the check, that is excused for ten minutes, during which
         // `is_untried` is true. Any other run that could not be made counts like a closed port.
         let is_unexcused = !outcome.was_tried() && !self.is_untried();
@@ -105,7 +119,7 @@ impl Schedule {
             self.score.handle_closed_port();
         } else if outcome.was_tried() && failures_count {
             self.score_failure(now, outcome, run);
-            return self.visit_during_failure(run);
+            return self.visit_during_failure(now, run);
         }
         // Only a failure at an open port counts as lost time, and only once the app's start is over.
         Visit::Served
@@ -123,19 +137,19 @@ impl Schedule {
             was_busy: self.was_busy(),
             took: run.took,
             is_down: self.streak.state == AppState::Down,
-            has_timed_out: self.patience.has_timed_out,
+            has_timed_out: self.has_timed_out,
         };
         self.score.handle_failure(now, &self.config, &failure);
     }
 
     /// What a visitor would have got in place of this failed run. A visitor waits for twice the timeout.
-    fn visit_during_failure(&self, run: &EndedRun) -> Visit {
-        if run.is_late && run.took <= 2 * self.config.timeout {
-            return Visit::ServedLate;
+    fn visit_during_failure(&self, now: Instant, run: &EndedRun) -> Visit {
+        let delay =
+            if run.is_late { Some(run.took) } else { self.late.delay(now).filter(|_| run.is_timeout) };
+        if let Some(delay) = delay {
+            return if delay <= 2 * self.config.timeout { Visit::ServedLate } else { Visit::Failed };
         }
-        // The run was aborted at `timeout`, and was not one of those that may wait longer for a late answer.
-        let was_given_up = run.is_timeout && run.took <= self.config.timeout;
-        if !was_given_up || run.was_down {
+        if !run.is_timeout || run.was_down {
             return Visit::Failed;
         }
         // The run did not wait as long as a visitor would. If the last pass was unusually slow (`was_busy`), the app

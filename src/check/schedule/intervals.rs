@@ -27,7 +27,10 @@ impl Schedule {
     ) -> Instant {
         let mut run_at = self.next_run(started, now);
 
-        let needs_results_soon = self.is_hurried || self.streak.is_changing() || self.is_in_doubt(now);
+        let needs_results_soon = self.is_hurried
+            || self.streak.is_changing()
+            || self.unexpected.is_changing()
+            || self.is_in_doubt(now);
         // The short interval only follows a prompt run. A slow app keeps the full interval, so that it has time to
         // recover.
         if is_prompt && needs_results_soon {
@@ -95,6 +98,14 @@ impl Schedule {
         }
     }
 
+    /// Runs the check at once if it keeps getting a wrong status or body.
+    pub(in crate::check) fn repeat_if_wrong(&mut self, now: Instant) {
+        let is_last_unexpected = self.last().is_some_and(|(_, last)| last.remarks().unexpected.is_some());
+        if self.answers_wrongly() || is_last_unexpected {
+            self.run_by(now);
+        }
+    }
+
     /// Sets whether the check is hurried, and so runs every `fastinter`. The first hurried run starts `fastinter` after
     /// the last result, or at once if that time is over.
     pub(in crate::check) fn set_hurried(&mut self, now: Instant, is_hurried: bool) {
@@ -102,9 +113,6 @@ impl Schedule {
         if is_hurried && !self.is_hurried && !self.streak.is_changing() {
             let rested_at = self.last.as_ref().map_or(now, |(at, _)| *at + self.config.fastinter);
             self.run_by(rested_at.max(now));
-            // A run may be waiting beyond its `timeout` for a late answer. That wait ends as soon as the app has given
-            // no right answer lately.
-            self.end_patience(self.score.answers_until().map_or(now, |until| until.max(now)));
         }
         self.is_hurried = is_hurried;
     }

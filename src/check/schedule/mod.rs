@@ -2,7 +2,8 @@
 //! outcome. This file follows one attempt, or *run*, from its start to its end.
 //!
 //! - `intervals`: when the next run starts.
-//! - `patience`: how long a run may take.
+//! - `late`: the request that tells a slow app from one that hangs.
+//! - `unexpected`: when an unexpected answer becomes the usual one.
 //! - `hangs`: how a hang shows before a run has timed out.
 //! - `counting`: how the outcome of a run is recorded.
 //! - `streak`: how passes and failures in a row make the check up or down.
@@ -11,9 +12,10 @@
 mod counting;
 mod hangs;
 mod intervals;
-mod patience;
+mod late;
 mod results;
 mod streak;
+mod unexpected;
 
 use core::time::Duration;
 
@@ -25,8 +27,9 @@ use super::score::Score;
 use crate::rng::Rng;
 use crate::time::{Instant, duration};
 use hangs::HangWatch;
-use patience::Patience;
+use late::LateRequest;
 use streak::Streak;
+use unexpected::UnexpectedStreak;
 
 /// One check of an app.
 ///
@@ -44,8 +47,9 @@ pub struct Schedule {
     /// Whether the next result is a retry. With `confirms_fall`, an error response is retried once before it takes the
     /// check down.
     is_confirming: bool,
-    /// Decides whether a run may wait beyond its `timeout` for a late answer.
-    patience: Patience,
+    /// A run has used up its `timeout` since the last pass.
+    has_timed_out: bool,
+    pub(super) late: LateRequest,
     /// Decides whether a run may start early, or become overdue.
     hang_watch: HangWatch,
 
@@ -63,9 +67,7 @@ pub struct Schedule {
     loss: LossMeter,
     /// The last failure was a wrong status or body.
     has_failed_by_answer: bool,
-    /// Whether the page lacks the expected text. Either the check has gone down for that reason, or it was allowed to
-    /// pass because no server has the text. This is cleared when a run finds the text again.
-    lacks_text: bool,
+    unexpected: UnexpectedStreak,
     /// Whether the app is in maintenance. Failures do not add to the score then.
     pub(super) is_in_maintenance: bool,
 }
@@ -78,6 +80,12 @@ pub enum Step {
     Abort,
     /// Send KILL to the process group.
     Kill,
+    /// Send the request for a late answer.
+    StartLate {
+        timeout: Duration,
+    },
+    /// Give that request up.
+    EndLate,
 }
 
 /// Where the check is in its cycle of runs.
@@ -107,7 +115,8 @@ impl Schedule {
             config,
             is_hurried: false,
             is_confirming: false,
-            patience: Patience::default(),
+            has_timed_out: false,
+            late: LateRequest::default(),
             hang_watch: HangWatch::default(),
             last: None,
             streak: Streak::default(),
@@ -116,7 +125,7 @@ impl Schedule {
             score: Score::default(),
             loss: LossMeter::default(),
             has_failed_by_answer: false,
-            lacks_text: false,
+            unexpected: UnexpectedStreak::default(),
             is_in_maintenance: false,
         }
     }
@@ -137,6 +146,9 @@ impl Schedule {
     /// starting (the setting `grace`).
     pub fn handle_timeout(&mut self, now: Instant, failures_count: bool) -> Option<Step> {
         self.update_pace(now);
+        if self.late.handle_timeout(now, self.config.target.is_child()) {
+            return Some(Step::EndLate);
+        }
         if now < self.next_deadline() {
             return None;
         }
@@ -154,14 +166,12 @@ impl Schedule {
     fn take_due_step(&mut self, now: Instant, failures_count: bool) -> Option<Step> {
         match self.phase {
             RunPhase::Waiting { .. } => {
-                let limit = self.patience.time_limit(now, &self.config, &self.streak, &self.score);
                 self.phase = RunPhase::Running {
                     started: now,
                     due_at: now,
-                    give_up_at: now + limit,
+                    give_up_at: now + self.config.timeout,
                     pace: Pace::Usual,
                 };
-                self.score.handle_run_start(now, &self.config);
                 Some(Step::Start)
             }
             RunPhase::Running { due_at, give_up_at, .. } => {
@@ -226,6 +236,45 @@ impl Schedule {
         self.streak.is_outdated |= has_slept;
     }
 
+    /// Lets an unexpected answer pass if it is the app's usual one.
+    pub(super) fn interpret(&self, outcome: Outcome) -> Outcome {
+        if self.unexpected.usual.is_some() { outcome.accepted() } else { outcome }
+    }
+
+    pub(super) fn start_late_request(&mut self, now: Instant) -> Step {
+        let timeout = self.silence_max().min(late::WAIT_MAX).max(self.config.timeout);
+        self.late.start(now, timeout);
+        Step::StartLate { timeout }
+    }
+
+    /// Handles the end of the request for a late answer. It never changes the streak.
+    pub(super) fn handle_late_report(&mut self, now: Instant, outcome: &Outcome, failures_count: bool) {
+        let Some(started) = self.late.end() else { return };
+        let took = now.since(started);
+
+        if (outcome.passed() || outcome.unexpected().is_some()) && took > self.config.timeout {
+            self.unexpected.add_late(now, outcome, &self.config, failures_count);
+            self.late.handle_answer(now, took);
+            self.latency.add(started, now, Pace::Slow);
+            if failures_count && !self.is_in_maintenance {
+                self.score.handle_late_answer(now, &self.config, took);
+            }
+        } else if outcome.is_wrong_answer() && self.score.still_answers(now) {
+            // A slow app may fail a share of its requests, and must not count as broken by bad luck.
+            self.late.repeat_at(now.max(started + self.config.fastinter / 3));
+        } else {
+            self.late.cancel(now);
+            if outcome.passed() {
+                self.run_early(now, true);
+            }
+        }
+    }
+
+    /// Gives up the request for a late answer without waiting for its end, because the check is removed.
+    pub(super) fn drop_late_request(&mut self) -> Option<Step> {
+        core::mem::take(&mut self.late).is_open().then_some(Step::EndLate)
+    }
+
     /// Whether to retry the run instead of counting it. That is done once, for an error response that would take the
     /// check down. Without the retry, an app that fails 1 % of its requests would go down about four times a year.
     fn needs_confirmation(&self, outcome: &Outcome) -> bool {
@@ -257,6 +306,12 @@ impl Schedule {
         matches!(self.phase, RunPhase::Ending { .. } | RunPhase::Killed { .. })
     }
 
+    /// When to call [`Schedule::handle_timeout`].
+    pub(super) fn next_event(&self) -> Instant {
+        [self.end_of_pace(), self.late.deadline()].into_iter().flatten().fold(self.next_deadline(), Ord::min)
+    }
+
+    /// When the regular runs take their next step.
     pub fn next_deadline(&self) -> Instant {
         match self.phase {
             RunPhase::Waiting { run_at } => run_at,

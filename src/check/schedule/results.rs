@@ -6,7 +6,7 @@ use core::time::Duration;
 use super::Schedule;
 use super::streak::Streak;
 use crate::check::AppState;
-use crate::check::attempt::Outcome;
+use crate::check::attempt::{Outcome, Unexpected};
 use crate::check::score::{Score, silence_max};
 use crate::check::trouble::TroubleLevel;
 use crate::time::Instant;
@@ -56,9 +56,9 @@ impl Schedule {
         self.has_failed_by_answer
     }
 
-    /// Whether the page lacks the text that the check expects.
-    pub(in crate::check) fn lacks_text(&self) -> bool {
-        self.lacks_text
+    /// How the app's usual answer differs from the expected one.
+    pub fn unexpected(&self) -> Option<Unexpected> {
+        self.unexpected.usual
     }
 
     /// Whether the last pass took much longer than usual.
@@ -103,21 +103,7 @@ impl Schedule {
         self.streak = Streak::default();
         self.last = None;
         self.score = Score::default();
-        self.lacks_text = false;
-    }
-
-    /// Makes the check up and forgets its failures, if it is down because its page lacks the expected text. The app
-    /// calls this when no server of the site has that text.
-    pub(in crate::check) fn excuse_missing_text(&mut self) {
-        if self.streak.state != AppState::Down {
-            return;
-        }
-        let Some((_, outcome @ Outcome::Mismatch(..))) = &mut self.last else { return };
-
-        *outcome = outcome.clone().ignoring_text();
-        self.streak.set_up(&self.config);
-        self.failing_since = None;
-        self.score = Score::default();
+        self.unexpected = Default::default();
     }
 
     /// Resets the score, after a turn's command that may have repaired the app.

@@ -1,6 +1,6 @@
 //! Apps that fail some requests, or answer late.
 
-use super::super::attempt::HttpTarget;
+use super::super::attempt::{HttpTarget, Unexpected};
 use super::*;
 
 const DAY: Duration = secs(86_400);
@@ -13,7 +13,8 @@ struct Server {
     failure: Outcome,
     failure_share: f64,
     delay: Duration,
-    answer: Option<(Instant, Outcome)>,
+    /// The requests under way, by their numbers.
+    answers: BTreeMap<usize, (Instant, Outcome)>,
     runs: u32,
 }
 
@@ -33,7 +34,7 @@ impl Server {
             failure: Outcome::ServerError("http 502".into()),
             failure_share: 0.0,
             delay: Duration::ZERO,
-            answer: None,
+            answers: BTreeMap::new(),
             runs: 0,
         };
         server.run_for(secs(60));
@@ -57,27 +58,34 @@ impl Server {
 
     fn step(&mut self) {
         let deadline = self.app.next_deadline().expect("it has a check");
-        if let Some((at, outcome)) = self.answer.take_if(|(at, _)| *at <= deadline) {
+        let next = self.answers.iter().map(|(check, (at, _))| (*at, *check)).min();
+        if let Some((at, check)) = next.filter(|(at, _)| *at <= deadline) {
             self.now = at;
-            return self.app.handle_attempt(at, 0, outcome);
+            self.app.handle_attempt(at, check, self.answers.remove(&check).unwrap().1);
+        } else {
+            self.now = deadline;
+            self.app.handle_timeout(deadline);
         }
 
-        self.now = deadline;
-        self.app.handle_timeout(deadline);
+        self.app.start_late_request(self.now);
         while let Some(action) = self.app.poll_action() {
-            self.answer = None;
-            if let Action::Start { .. } = action {
-                let fails = self.rng.chance(self.failure_share);
-                let outcome = if fails { self.failure.clone() } else { Outcome::Pass("ok".into()) };
-                self.answer = Some((deadline + self.delay, outcome));
-                self.runs += 1;
+            match action {
+                Action::Start { check, .. } => {
+                    let fails = self.rng.chance(self.failure_share);
+                    let outcome = if fails { self.failure.clone() } else { Outcome::Pass("ok".into()) };
+                    assert!(self.answers.insert(check, (self.now + self.delay, outcome)).is_none());
+                    self.runs += 1;
+                }
+                Action::Abort { check } | Action::Kill { check } => {
+                    drop(self.answers.remove(&check).unwrap())
+                }
             }
         }
     }
 }
 
 fn is_down(app: &App) -> bool {
-    app.state() == AppState::Down
+    app.findings().state == AppState::Down
 }
 
 #[test]
@@ -154,10 +162,7 @@ fn flaky_can_be_turned_off() {
         });
         server.failure_share = 0.3;
         assert_eq!(server.time_until(DAY, is_down).is_some(), is_on);
-        assert_eq!(
-            server.app.failure().is_some_and(|cause| cause.ends_with("% of its checks: http 502")),
-            is_on
-        );
+        assert_eq!(server.app.summary(server.now).ends_with("% of its checks: http 502"), is_on);
     }
 }
 
@@ -197,10 +202,9 @@ fn a_flaky_app_returns_although_it_fails_a_check_every_few_minutes() {
 }
 
 #[test]
-fn a_needed_app_that_is_slow_after_another_fault_is_found_within_two_minutes() {
+fn an_app_that_is_slow_after_another_fault_is_found_within_two_minutes() {
     for fault in [Outcome::Closed("connection refused".into()), Outcome::ServerError("http 502".into())] {
         let mut server = Server::new(1, |_| ());
-        server.app.set_in_demand(server.now, true);
         (server.failure, server.failure_share) = (fault, 1.0);
         server.run_for(secs(240));
 
@@ -213,15 +217,64 @@ fn a_needed_app_that_is_slow_after_another_fault_is_found_within_two_minutes() {
 }
 
 #[test]
-fn a_sign_of_recovery_ends_the_wait_for_a_lost_request_once_the_app_counts_as_broken() {
-    let mut server = Server::new(1, |_| ());
-    server.app.set_in_demand(server.now, true);
-    server.delay = DAY;
-    server.time_until(DAY, is_down);
-    server.run_for(secs(15));
+fn a_lost_request_does_not_delay_noticing_a_recovery() {
+    for hang in (20..200).step_by(7) {
+        let mut server = Server::new(1, |_| ());
+        server.delay = DAY;
+        server.run_for(secs(hang));
+        server.delay = Duration::ZERO;
 
-    // The last right answer came 50 s ago, and the run that is waiting could take 50 s more.
-    server.delay = secs(0);
-    server.app.set_hurried(server.now, true);
-    assert!(server.time_until(secs(15), |app| app.checks().any(|check| check.passes() > 0)).is_some());
+        // One interval, and `fastinter` for the second pass.
+        let has_risen = |app: &App| app.checks().all(|check| check.passes() >= 2);
+        assert!(server.time_until(DAY, has_risen) <= Some(secs(10 + 3)), "after {hang} s");
+        server.run_for(secs(1));
+        assert_eq!(server.app.late_requests(), 0);
+    }
+}
+
+#[test]
+fn an_app_that_begins_to_answer_slowly_after_a_long_hang_is_found_within_two_minutes() {
+    for hang in (600..670).step_by(7) {
+        let mut server = Server::new(1, |_| ());
+        server.delay = DAY;
+        server.run_for(secs(hang));
+        server.delay = secs(40);
+        assert!(server.time_until(secs(120), |app| app.findings().is_slow).is_some(), "after {hang} s");
+    }
+}
+
+#[test]
+fn an_app_whose_answers_take_nearly_a_minute_never_counts_as_broken() {
+    let mut server = Server::new(1, |_| ());
+    server.delay = secs(58);
+    server.time_until(DAY, |app| app.findings().is_slow);
+    assert_eq!(server.time_until(secs(1_800), |app| !app.findings().still_answers), None);
+}
+
+#[test]
+fn an_unexpected_answer_fails_until_it_is_the_usual_one() {
+    let without_text = Outcome::Mismatch("http 200".into(), Default::default());
+    for (answer, kind) in
+        [(Outcome::Wrong("http 403".into()), Unexpected::Status), (without_text, Unexpected::Text)]
+    {
+        let mut server = Server::new(1, |_| ());
+        (server.failure, server.failure_share) = (answer, 1.0);
+        server.time_until(DAY, |app| app.findings().has_just_failed);
+        assert_eq!(server.time_until(DAY, |app| app.findings().unexpected.is_some()), Some(secs(6)));
+
+        assert_eq!(server.time_until(secs(600), |app| app.findings().has_just_failed || is_down(app)), None);
+        assert_eq!(server.app.findings().unexpected, Some(kind));
+
+        server.failure_share = 0.0;
+        assert!(server.time_until(DAY, |app| app.findings().unexpected.is_none()) <= Some(secs(10 + 3)));
+    }
+}
+
+#[test]
+fn an_app_that_gives_a_share_of_unexpected_answers_is_flaky() {
+    for share in [0.3, 0.7] {
+        let mut server = Server::new(1, |_| ());
+        (server.failure, server.failure_share) = (Outcome::Wrong("http 404".into()), share);
+        assert!(server.time_until(secs(600), |app| app.findings().is_flaky).is_some(), "{share}");
+    }
 }

@@ -4,6 +4,7 @@
 //! same *subject*, such as `web` on par1, and the same *topic*, which is the kind of the usual alarm. An outage is
 //! *planned* if a maintenance explains it. Its *key* names its cause in a form that programs can compare.
 
+use crate::check::attempt::Unexpected;
 use core::net::IpAddr;
 use std::rc::Rc;
 
@@ -25,6 +26,8 @@ use crate::view;
 pub const FAILED_TURN: &str = "turn";
 /// The key of a site's outage in which servers answer, but without the expected text.
 pub const MISSING_TEXT: &str = "text";
+/// The key of a site's outage in which servers answer, but with an unexpected status below 500.
+pub const UNEXPECTED_STATUS: &str = "status";
 /// The key of `handler-failing` if its cause is DNS records that no handler updates. The alarm's other keys are names
 /// of handlers, and no handler can have this name.
 pub const UNMANAGED: &str = "(records)";
@@ -136,8 +139,13 @@ impl Occurrence {
         self.kind == EventKind::AppDown && self.key() == FAILED_TURN
     }
 
-    pub fn is_missing_text(&self) -> bool {
-        self.kind == EventKind::SiteDown && self.key() == MISSING_TEXT
+    /// Set for a site's outage in which servers answer, but not as the check expects.
+    pub fn unexpected(&self) -> Option<Unexpected> {
+        match (self.kind, self.key()) {
+            (EventKind::SiteDown, MISSING_TEXT) => Some(Unexpected::Text),
+            (EventKind::SiteDown, UNEXPECTED_STATUS) => Some(Unexpected::Status),
+            _ => None,
+        }
     }
 
     pub fn is_about_unmanaged_records(&self) -> bool {
@@ -208,7 +216,7 @@ impl Occurrence {
         let keys_match = self.key() == other.key() || self.key().is_empty() || other.key().is_empty();
         keys_match
             && self.is_failed_turn() == other.is_failed_turn()
-            && self.is_missing_text() == other.is_missing_text()
+            && self.unexpected() == other.unexpected()
     }
 }
 

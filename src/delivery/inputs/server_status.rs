@@ -9,6 +9,7 @@
 pub use super::standby_status::{StandIn, Vacancy, copy_age};
 use super::world::AppDecision;
 use crate::check::Strain;
+use crate::check::attempt::Unexpected;
 use crate::membership::State;
 use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::tags::HeldOut;
@@ -114,15 +115,16 @@ impl AppDecision {
         }
     }
 
-    /// Whether the site counts as down because its servers answer without the text that the check expects
-    /// (`Verdict::Mismatch`). Either their page is broken, or the check is out of date.
-    pub fn lacks_text(&self) -> bool {
-        self.site == SiteState::Down
-            && self.instances.iter().any(|server| server.reported_verdict() == Verdict::Mismatch)
+    /// Set if the site counts as down because its servers answer, but not as the check expects. Either their page is
+    /// broken, or the check is out of date.
+    pub fn unexpected(&self) -> Option<Unexpected> {
+        let answering = self.instances.iter().filter(|server| server.reported_verdict() == Verdict::Mismatch);
+        let best = answering.map(|server| server.unexpected().unwrap_or(Unexpected::Text)).min();
+        best.filter(|_| self.site == SiteState::Down)
     }
 
     /// Whether the alarm about the whole site makes one about this server needless: the site is overloaded, or it is
-    /// down and this server only lacks the expected text.
+    /// down and this server only lacks the expected answer.
     pub fn explains_failure_of(&self, node: &str) -> bool {
         let is_mismatch =
             self.instance(node).is_some_and(|server| server.reported_verdict() == Verdict::Mismatch);

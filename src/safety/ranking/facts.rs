@@ -8,6 +8,7 @@ use super::position::Stage;
 use super::tags::SelfReport;
 use super::{Memory, Ranking};
 use crate::check::AppState;
+use crate::check::attempt::Unexpected;
 use crate::membership::{Absences, State};
 use crate::safety::addresses::{Address, contains};
 use crate::safety::copies::Version;
@@ -22,8 +23,8 @@ pub struct Probed {
     pub is_only_open: bool,
     /// The server has given the same 5xx status as the healthy servers.
     pub shares_error: bool,
-    /// The server's page has lacked the check's text.
-    pub lacks_text: bool,
+    /// How the server's answer has differed from the expected one.
+    pub unexpected: Option<Unexpected>,
     /// An earlier probe was answered, within the time for which a check's success counts (60 s by default).
     pub has_recent_success: bool,
     /// The deadtime rule has found the server silent.
@@ -85,13 +86,22 @@ impl Ranking<'_> {
             // is out of DNS, a 5xx status that the healthy servers give too is such an answer.
             is_only_open: probed.is_only_open || (probed.shares_error && !is_published),
             report: SelfReport {
-                lacks_text: announced.report.lacks_text || probed.lacks_text,
+                unexpected: announced.report.unexpected.or(self.unexpected_by(probed)),
                 ..announced.report
             },
             has_just_vanished: announced.member == State::Dead
                 && self.now < announced.since + self.config.node_down_after,
             ..announced
         }
+    }
+
+    /// What a probe says about a server's usual answer. Many sites give remote clients another status than local ones, so
+    /// that counts only while this node's own answer is unexpected too.
+    fn unexpected_by(&self, probed: Probed) -> Option<Unexpected> {
+        probed.unexpected.filter(|answer| {
+            let own = self.membership.member(self.me).map(|me| SelfReport::read(me, self.name));
+            *answer == Unexpected::Text || own.is_some_and(|own| own.unexpected.is_some())
+        })
     }
 
     /// The server's addresses. These are the `tagged` ones, or the published ones while its tags have not all arrived.

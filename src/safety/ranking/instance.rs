@@ -12,6 +12,7 @@ use std::rc::Rc;
 
 use super::position::Stage;
 use super::tags::{KeptPlace, SelfReport};
+use crate::check::attempt::Unexpected;
 use crate::check::{AppState, Strain};
 use crate::membership::{Absences, State};
 use crate::safety::addresses::{Address, contains};
@@ -167,6 +168,11 @@ impl Instance {
     /// The strain that the server announces. It is `None` if its node is not running.
     pub fn strain(&self) -> Option<Strain> {
         self.report.strain
+    }
+
+    /// How the server's usual answer differs from the one that the checks expect.
+    pub fn unexpected(&self) -> Option<Unexpected> {
+        self.report.unexpected
     }
 
     /// Whether the server's stage as a primary or standby forbids it to get visitors. See [`Stage::bar`].

@@ -44,9 +44,13 @@ impl Instance {
             (_, Some(Latest::Failing)) => Verdict::Failing,
             (verdict, _) => verdict,
         };
-        // A server can count as well although its page lacks the check's text, if no server has the text. Reports still
+        // A server can count as well although its answer is unexpected, if no server has a better one. Reports still
         // show it.
-        if self.report.lacks_text && verdict.rank() == Rank::Well { Verdict::Mismatch } else { verdict }
+        if self.report.unexpected.is_some() && verdict.rank() == Rank::Well {
+            Verdict::Mismatch
+        } else {
+            verdict
+        }
     }
 
     /// The verdict that the server announces itself. `forced` means that the operator has set the state.

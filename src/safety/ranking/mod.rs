@@ -2,9 +2,8 @@
 //!
 //! 1. `facts` builds the list of servers from their tags and this node's probes. `announced` reads each `instance`, and
 //!    `judgement` gives it a verdict. `untagged` keeps servers that announce no state.
-//! 2. `standing` decides whether this server announces `up`. The agent calls it separately, with the result of step 3.
-//!    Its parts are `demand`, `damping` and `own_report`.
-//! 3. `site` judges how the whole site is, and `own_need` how much it needs this server. `missing_text` and `recall` are
+//! 2. `../standing/` decides whether this server announces `up`. The agent calls it separately, with the result of step 3.
+//! 3. `site` judges how the whole site is, and `own_need` how much it needs this server. `unexpected` and `recall` are
 //!    special cases.
 //! 4. `choice` chooses the addresses with `server_choice` and `min_up`, and `publish` and `job_choice` repeat that for each
 //!    job.
@@ -16,27 +15,23 @@ mod announced;
 pub mod backup;
 mod best_rank;
 pub(super) mod choice;
-mod damping;
-mod demand;
 mod facts;
 mod instance;
 mod job_choice;
 mod judgement;
 mod min_up;
-mod missing_text;
 mod need;
 mod outage;
 mod own_need;
-mod own_report;
 pub mod position;
 mod primary;
 mod publish;
 mod recall;
 mod server_choice;
 pub mod site;
-pub mod standing;
 pub mod steadiness;
 pub mod tags;
+mod unexpected;
 mod untagged;
 mod verdict;
 
@@ -95,7 +90,7 @@ pub struct Ranking<'a> {
     pub lacks_app: fn(&Member, &str) -> bool,
 }
 
-/// What a node remembers about an app's other servers. [`standing::Standing`] is what it remembers about itself.
+/// What a node remembers about an app's other servers. `Standing` is what it remembers about itself.
 #[derive(Default)]
 pub struct Memory {
     /// A server whose configuration no longer has the app stays in DNS at first, because a new file may be on its way
@@ -119,7 +114,7 @@ pub struct Memory {
 pub struct Ranked {
     /// The app's instances, sorted by node.
     pub servers: Vec<Instance>,
-    /// How much the site needs this server. Its [`standing::Standing`] reads that, and may change its tags.
+    /// How much the site needs this server. Its `Standing` reads that, and may change its tags.
     pub need: Need,
     /// The site's state for reports.
     pub site: SiteState,

@@ -22,7 +22,7 @@ names! {
         /// Servers that fail some requests stay published, because most servers fail some, or because no better server
         /// is left.
         Overloaded = "overloaded",
-        /// No server serves, or none shows the text that the checks look for.
+        /// No server serves, or none gives the answer that the checks expect.
         Down = "down",
         /// Every server is in maintenance or has left.
         Maintenance = "maintenance",
@@ -43,8 +43,18 @@ pub struct Need {
     /// The app publishes at most `publish_max` servers, and those are struggling: one is under strain, and none is well
     /// and free of strain.
     pub has_loaded_places: bool,
-    /// No usable server's page has the text that the checks look for, so the checks go by the HTTP status alone.
-    pub ignores_text: bool,
+    pub other_answers: OtherAnswers,
+}
+
+/// How the other usable servers answer, compared with an unexpected answer of this one. The expected answer is better, and
+/// so is a 2xx status than another one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum OtherAnswers {
+    Better,
+    /// None is known to be better, but one may be.
+    #[default]
+    Undecided,
+    NoBetter,
 }
 
 /// How many of the servers are under strain.

@@ -29,9 +29,9 @@ impl Ranking<'_> {
         // of load.
         let is_idle = !has_strained_place && self.has_well_places(site.instances);
         let strained = if is_idle { Strained::None } else { need.strained };
-        let ignores_text = self.ignores_text(site);
+        let other_answers = self.other_answers(site);
         // `doubted` turns "down" into "unknown" if this node may be cut off.
-        Need { site: self.doubted(need.site), strained, has_loaded_places, ignores_text, ..need }
+        Need { site: self.doubted(need.site), strained, has_loaded_places, other_answers, ..need }
     }
 }
 

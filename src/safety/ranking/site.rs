@@ -8,7 +8,9 @@
 
 use super::Ranking;
 use super::instance::Instance;
-pub use super::need::{Need, SiteState, Strained, can_do_without, relieves, takes_more_visitors};
+pub use super::need::{
+    Need, OtherAnswers, SiteState, Strained, can_do_without, relieves, takes_more_visitors,
+};
 use super::verdict::{Rank, Verdict};
 use crate::membership::State;
 use crate::safety::Reason;
@@ -48,9 +50,11 @@ impl Ranking<'_> {
     pub(super) fn reported_state(&self, site: &Site<'_>) -> SiteState {
         self.doubted(site.state_by(&|server| match server.reported_verdict() {
             _ if self.is_out_on_suspicion(site, server) => Verdict::Dead,
-            // A page without the check's text is reported as a failure, even while the checks ignore the text. `max`
+            // An unexpected answer is reported as a failure, even while it is tolerated. `max`
             // picks the worse verdict.
-            verdict if server.report.lacks_text && !server.is_overloaded() => verdict.max(Verdict::Mismatch),
+            verdict if server.report.unexpected.is_some() && !server.is_overloaded() => {
+                verdict.max(Verdict::Mismatch)
+            }
             verdict => verdict,
         }))
     }

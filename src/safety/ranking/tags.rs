@@ -2,11 +2,11 @@
 //! them.
 //!
 //! `a.APP` is the tag with `up` or `down`. It changes slowly on purpose, because DNS follows it. An overloaded server may
-//! say `up` although it fails checks. The tags here add why (`finding`), and what the checks say right now (`latest`). *The
-//! text* is what a check looks for in the page.
+//! say `up` although it fails checks. The tags here add why (`finding`), and what the checks say right now (`latest`).
 
 use super::verdict::Verdict;
 use crate::check::Strain;
+use crate::check::attempt::Unexpected;
 use crate::encoding::names::names;
 use crate::membership::{Member, Membership};
 use crate::safety::Reason;
@@ -22,9 +22,8 @@ pub struct SelfReport {
     pub strain: Option<Strain>,
     /// `w.l.APP`: what the server's latest checks say, if its verdict does not show that.
     pub(in crate::safety) latest: Option<Latest>,
-    /// `w.b.APP`: the last page that the server's checks got has lacked the text. This stays set through other
-    /// failures, until a page has the text.
-    pub(in crate::safety) lacks_text: bool,
+    /// `w.b.APP`: how the server's usual answer differs from the expected one. This stays set through other failures.
+    pub unexpected: Option<Unexpected>,
 }
 
 names! {
@@ -63,7 +62,7 @@ impl SelfReport {
             // Strain counts only for a member that is known to run, and not just according to the state file.
             strain: if member.state.is_running() && member.heard { strain } else { None },
             latest: tags.get(Name::Latest(app)).and_then(Latest::parse),
-            lacks_text: has_reported_missing_text(member, app),
+            unexpected: tags.get(Name::Unexpected(app)).and_then(Unexpected::parse),
         }
     }
 
@@ -82,8 +81,8 @@ impl SelfReport {
         if let Some(latest) = self.latest {
             tags.push(Name::Latest(app).with(latest.as_str()));
         }
-        if self.lacks_text {
-            tags.push(Name::MissingText(app).with("1"));
+        if let Some(unexpected) = self.unexpected {
+            tags.push(Name::Unexpected(app).with(unexpected.as_str()));
         }
     }
 }
@@ -96,11 +95,6 @@ pub fn follows_single_results(name: Name<'_>) -> bool {
 /// Whether a server says that it has lost its addresses for `app`. `tag` gives the value of one of its tags.
 pub fn has_reported_lost_address<'a>(app: &str, tag: impl Fn(Name<'_>) -> Option<&'a str>) -> bool {
     tag(Name::Finding(app)) == Some(Verdict::Unreachable.as_str())
-}
-
-/// Whether a member says that its page lacks the text that the checks look for.
-pub fn has_reported_missing_text(member: &Member, app: &str) -> bool {
-    member.tags().has(Name::MissingText(app))
 }
 
 /// Whether a member's last tags show strain, even if it has failed since.

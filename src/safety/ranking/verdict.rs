@@ -24,7 +24,8 @@ names! {
         Slow = "slow",
         /// The server fails too large a share of its checks.
         Flaky = "flaky",
-        /// The server answers with a 2xx status, but without the text that its check looks for.
+        /// The server answers with a 2xx status, but without the text that its check looks for. Reports also give this verdict
+        /// to a server whose unexpected status is tolerated.
         Mismatch = "mismatch",
         /// The server is down, but it answers with errors, or had a success a moment ago.
         Failing = "failing",
@@ -88,7 +89,7 @@ impl Verdict {
             Self::Strained => "strained",
             Self::Slow => "too slow",
             Self::Flaky => "unreliable",
-            Self::Mismatch => "missing the text",
+            Self::Mismatch => "missing the expected answer",
             Self::Failing | Self::Down | Self::Dead | Self::ForcedDown => "down",
             Self::Unreachable => "unreachable",
             Self::Maintenance => "in maintenance",

@@ -4,8 +4,10 @@
 //! of `a.web`, other tags by their letter, and what the first server has found.
 
 use super::*;
+use crate::check::attempt::Unexpected;
 use crate::membership::Membership;
 use crate::safety::ranking::backup::Backup;
+use crate::safety::ranking::site::OtherAnswers::{Better, NoBetter, Undecided};
 use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::{Job, Memory, OutageSigns, Probed, Ranked, Ranking, Scope};
 use crate::tags::{self, Announcement, Name};
@@ -72,7 +74,11 @@ fn member(number: u8, text: &str) -> Member {
             ("joined", _) => member.since = at(95),
             ("moved", _) => member.seen_at = Some(ip(77)),
             ("doubtful", _) => {}
-            ("answers" | "open" | "unreachable" | "lately" | "forgotten" | "no-app" | "no-text", _) => {}
+            (
+                "answers" | "open" | "unreachable" | "lately" | "forgotten" | "no-app" | "no-text"
+                | "forbids",
+                _,
+            ) => {}
             _ => panic!("unknown word {word}"),
         }
     }
@@ -94,7 +100,9 @@ impl Node {
                 result,
                 is_only_open: has("open"),
                 shares_error: false,
-                lacks_text: has("no-text"),
+                unexpected: [("no-text", Unexpected::Text), ("forbids", Unexpected::Status)]
+                    .into_iter()
+                    .find_map(|(word, answer)| has(word).then_some(answer)),
                 has_recent_success: has("lately"),
                 is_silent: false,
                 has_moved: has("moved"),
@@ -250,36 +258,43 @@ fn a_server_without_the_text_ranks_between_an_impaired_one_and_one_with_errors()
     node().expect("+down q=failing, down q=mismatch b=1, +down l=down", &[2]);
     node().expect("+down q=mismatch b=1, up q=slow s=kept", &[2]);
     node().expect("+down q=mismatch b=1 l=just-down, +up dead answers no-text", &[1, 2]);
-
-    for (other, ignores_text) in [
-        ("down q=failing", true),
-        ("up dead", true),
-        ("up b=1", true),
-        ("down q=flaky b=1", true),
-        ("maint", true),
-        ("up", false),
-        ("down q=flaky", false),
-        ("down q=old-copy", false),
-        ("+up dead answers", false),
-        ("+up dead answers no-text", true),
-        ("+maint", false),
-        ("unknown", false),
-        ("down q=failing", true),
-    ] {
-        let need = node().rank(&format!("+down q=mismatch b=1, {other}")).need;
-        assert_eq!(need.ignores_text, ignores_text, "{other}");
-    }
 }
 
 #[test]
-fn only_a_server_with_the_text_takes_out_those_that_serve_without_it() {
-    let cut_off = || Node { may_act: Err(Reason::Settling), ..node() };
-    assert!(!cut_off().rank("+down q=mismatch b=1, +up dead").need.ignores_text);
-
-    for (other, ignores_text) in [("+unknown", true), ("+maint", true), ("+up dead", true), ("+up", false)] {
-        assert_eq!(cut_off().rank(&format!("+up b=1, {other}")).need.ignores_text, ignores_text, "{other}");
+fn an_unexpected_answer_is_compared_with_those_of_the_usable_servers() {
+    for (other, answers) in [
+        ("down q=failing", NoBetter),
+        ("up dead", NoBetter),
+        ("up b=1", NoBetter),
+        ("up b=status", NoBetter),
+        ("down q=flaky b=1", NoBetter),
+        ("maint", NoBetter),
+        ("+up dead answers no-text", NoBetter),
+        ("up", Better),
+        ("down q=flaky", Better),
+        ("down q=old-copy", Better),
+        ("+up dead answers", Better),
+        ("up l=pending", Undecided),
+        ("+up suspect", Undecided),
+        ("+maint", Undecided),
+        ("unknown", Undecided),
+    ] {
+        let need = node().rank(&format!("+down q=mismatch b=1, {other}")).need;
+        assert_eq!(need.other_answers, answers, "{other}");
     }
+    assert_eq!(node().rank("+up b=status, +up b=1").need.other_answers, Better);
+    assert_eq!(node().rank("+up b=status, +up b=status").need.other_answers, NoBetter);
+    assert_eq!(node().rank("+up b=status, +up dead answers forbids").need.other_answers, NoBetter);
+    assert_eq!(node().rank("+down, +up dead answers forbids").site, SiteState::Degraded);
+    assert_eq!(node().rank("+maint, down").need.other_answers, Undecided);
     assert_eq!(node().rank("+up b=1, +up dead answers no-text, down q=flaky b=1").site, SiteState::Down);
+}
+
+#[test]
+fn a_node_that_may_be_cut_off_never_concludes_that_no_answer_is_better() {
+    let cut_off = || Node { may_act: Err(Reason::Settling), ..node() };
+    assert_eq!(cut_off().rank("+down q=mismatch b=1, +up dead").need.other_answers, Undecided);
+    assert_eq!(cut_off().rank("+up b=1, +up").need.other_answers, Better);
 }
 
 #[test]

@@ -19,7 +19,7 @@ fn servers(words: &str) -> Vec<Instance> {
             state => (State::Alive, AppState::parse(state).unwrap(), None),
         };
         let latest = (word == "closed").then_some(Latest::Closed);
-        let report = SelfReport { finding, strain: Strain::parse(word), latest, lacks_text: false };
+        let report = SelfReport { finding, strain: Strain::parse(word), latest, unexpected: None };
         instances.push(Instance { report, ..instance(node, member, app) });
     }
     instances

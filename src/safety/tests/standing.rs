@@ -1,13 +1,13 @@
 //! When an impaired server is in, and for how long.
 
 use super::*;
-use crate::check::{self, Findings, Held, Trend};
+use crate::check::{self, Findings, Trend};
 use crate::safety::ranking::OutageSigns;
-use crate::safety::ranking::site::{Need, SiteState, Strained};
-use crate::safety::ranking::standing::{OwnFacts, Situation, Standing};
+use crate::safety::ranking::site::{Need, OtherAnswers, SiteState, Strained};
+use crate::safety::standing::{Held, OwnFacts, Situation, Standing};
 
 const NONE: Need = Need {
-    ignores_text: false,
+    other_answers: OtherAnswers::Better,
     site: SiteState::Degraded,
     is_short: false,
     strained: Strained::None,
@@ -46,6 +46,7 @@ impl Server {
         let facts = OwnFacts {
             config: &self.config,
             checks: self.checks,
+            held: None,
             state: self.checks.state,
             follows_checks: true,
             has_old_copy: self.has_old_copy,
@@ -203,11 +204,7 @@ fn a_hold_ends_when_it_protects_no_visitor() {
             is_desired: is_in_dns,
             ..Situation::default()
         };
-        assert_eq!(
-            standing.ends_hold(Findings { held: Some(held), ..Findings::default() }),
-            ends,
-            "{case:?}"
-        );
+        assert_eq!(standing.ends_hold(Some(held)), ends, "{case:?}");
     }
 }
 

@@ -21,7 +21,6 @@ fn wanted(node: &str, since: u64, addrs: u8) -> WantedProbe {
         healthy_peers: vec![].into(),
         request: None,
         needs_reply: false,
-        ignores_text: false,
         every: VERIFY_EVERY,
     }
 }
@@ -214,7 +213,6 @@ fn a_witness_answer_ages_and_a_shorter_interval_counts_from_the_last_probe() {
             healthy_peers: vec![].into(),
             request: None,
             needs_reply: false,
-            ignores_text: false,
             every: Duration::from_secs(every),
         }
     };
@@ -273,7 +271,6 @@ fn a_witness_that_could_not_be_asked_is_not_silent() {
             healthy_peers: vec![].into(),
             request: None,
             needs_reply: false,
-            ignores_text: false,
             every,
         }],
     );
@@ -349,15 +346,18 @@ fn a_failed_node_serves_only_if_it_answers_like_a_healthy_one() {
 }
 
 #[test]
-fn a_page_without_the_text_needs_no_comparison_while_the_checks_ignore_the_text() {
+fn a_page_without_the_text_serves_if_a_healthy_server_has_the_same() {
     let mut probes = EndpointProbes::default();
     let healthy_peers = wanted("c", 0, 2).targets;
-    probes.want(at(0), vec![WantedProbe { healthy_peers, ignores_text: true, ..wanted("b", 0, 1) }]);
+    probes.want(at(0), vec![WantedProbe { healthy_peers, ..wanted("b", 0, 1) }]);
     let id = steps(&mut probes).0[0];
 
-    assert!(probes.handle_result(at(1), id, &Outcome::Mismatch("http 200".into(), Default::default())));
+    let without_text = Outcome::Mismatch("http 200".into(), Default::default());
+    assert!(!probes.handle_result(at(1), id, &without_text));
+    let peer = steps(&mut probes).0[0];
+    assert!(probes.handle_result(at(1), peer, &without_text));
     assert_eq!(probes.last(&key("b")).map(|last| last.answered), Some(true));
-    assert!(probes.lacked_text(&key("b")));
+    assert_eq!(probes.unexpected(&key("b")), Some(crate::check::attempt::Unexpected::Text));
 }
 
 #[test]

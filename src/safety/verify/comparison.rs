@@ -7,13 +7,11 @@
 //! A 5xx status is judged more strictly: it counts as serving only if no healthy server gives a different answer. One
 //! healthy server with the same error is not enough, because it may have just broken too, while others work.
 
-use crate::check::attempt::Outcome;
+use crate::check::attempt::{Outcome, Unexpected};
 
 /// The answers that one probe has got: first those of the probed node, and then those of healthy servers.
 #[derive(Default)]
 pub(super) struct Comparison {
-    /// A page without the expected text counts as serving.
-    ignores_text: bool,
     /// The probed node's answers that the app's check would reject.
     unexpected: Vec<Outcome>,
     /// One of the probed node's addresses has given the expected answer.
@@ -31,10 +29,6 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    pub(super) fn new(ignores_text: bool) -> Self {
-        Self { ignores_text, ..Self::default() }
-    }
-
     /// Takes the outcome of a connection. Returns true as soon as the probed node is known to serve.
     pub(super) fn handle(&mut self, outcome: &Outcome) -> bool {
         match outcome {
@@ -44,8 +38,7 @@ impl Comparison {
             // come with it, such as when the certificate expires, may differ for each.
             Outcome::Mismatch(text, _) => {
                 self.lacks_text |= self.is_asking_node();
-                let is_enough = self.ignores_text && self.is_asking_node();
-                is_enough || self.handle(&Outcome::Wrong(text.clone()))
+                self.handle(&Outcome::Wrong(text.clone()))
             }
             _ if self.is_asking_node() => self.handle_node_answer(outcome),
             _ => self.handle_peer_answer(outcome),
@@ -135,9 +128,16 @@ impl Comparison {
         self.is_only_open() && self.was_refused
     }
 
-    /// Whether the probed node has sent a page without the expected text, and none with it.
-    pub(super) fn lacks_text(&self) -> bool {
-        self.lacks_text && !self.has_passed
+    /// How the probed node's answer differs from the expected one, unless one of its addresses has given that.
+    pub(super) fn difference(&self) -> Option<Unexpected> {
+        let has_other_status =
+            self.unexpected.iter().any(|it| it.unexpected().is_some() && *it != no_reply());
+        match (self.lacks_text, has_other_status) {
+            _ if self.has_passed => None,
+            (true, _) => Some(Unexpected::Text),
+            (false, true) => Some(Unexpected::Status),
+            (false, false) => None,
+        }
     }
 }
 

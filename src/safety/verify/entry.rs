@@ -9,6 +9,7 @@ use super::UNTRIED_RETRY;
 use super::connections::{Connections, OpenConnection, ProbeId};
 use super::running::{Continuation, RunningProbe};
 use super::wanted::{ProbeKey, Purpose, WantedProbe};
+use crate::check::attempt::Unexpected;
 use crate::time::Instant;
 
 /// How long a failed probe must have waited to count as timed out.
@@ -37,8 +38,8 @@ pub(super) struct ProbeEntry {
     pub(super) was_only_open: bool,
     /// The last probe got the same 5xx status as a healthy server gives.
     pub(super) shared_error: bool,
-    /// The last probe got a page without the expected text.
-    pub(super) lacked_text: bool,
+    /// How the last probe's answer differed from the expected one.
+    pub(super) unexpected: Option<Unexpected>,
     /// Identifies the entries for all sites on the same port of one server. It is the index of the first of them.
     pub(super) group: usize,
     phase: ProbePhase,
@@ -69,7 +70,7 @@ impl ProbeEntry {
             has_timed_out: false,
             was_only_open: false,
             shared_error: false,
-            lacked_text: false,
+            unexpected: None,
             group: 0,
             phase: ProbePhase::Waiting { due_at: now },
         }
@@ -152,7 +153,7 @@ impl ProbeEntry {
         self.set_result(LastProbe { began, ended: now, answered });
         self.was_only_open = comparison.is_only_open();
         self.shared_error = comparison.peer_shares_error;
-        self.lacked_text = comparison.lacks_text();
+        self.unexpected = comparison.difference();
         self.has_timed_out =
             !answered && !comparison.has_unexpected_reply() && now.since(began) >= TIMED_OUT_AFTER;
     }

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use super::EndpointProbes;
 use super::entry::{LastProbe, ProbeEntry};
 use super::wanted::{ProbeKey, Purpose};
+use crate::check::attempt::Unexpected;
 use crate::time::Instant;
 
 impl EndpointProbes {
@@ -27,9 +28,9 @@ impl EndpointProbes {
         self.entry(key).is_some_and(|entry| entry.shared_error)
     }
 
-    /// Whether the last probe got a page without the expected text.
-    pub fn lacked_text(&self, key: &ProbeKey) -> bool {
-        self.entry(key).is_some_and(|entry| entry.lacked_text)
+    /// How the last probe's answer differed from the expected one.
+    pub fn unexpected(&self, key: &ProbeKey) -> Option<Unexpected> {
+        self.entry(key)?.unexpected
     }
 
     /// When the last answered probe ended.

@@ -59,7 +59,7 @@ impl RunningProbe {
                 .iter()
                 .map(|target| connections.connect(&wanted.with_request(target)))
                 .collect(),
-            comparison: Comparison::new(wanted.ignores_text),
+            comparison: Comparison::default(),
             connections_made: wanted.targets.len(),
             is_awaited,
         }

@@ -26,8 +26,6 @@ pub struct WantedProbe {
     /// Set if a stranger may have the address. An HTTPS request that fails at an open port then counts as no answer, even
     /// if no healthy server does better. A timeout is compared as usual, because all servers may be slow.
     pub needs_reply: bool,
-    /// Set while the app's checks go by the status alone. A page without the expected text then needs no comparison.
-    pub ignores_text: bool,
     /// The interval between two probes.
     pub every: Duration,
 }

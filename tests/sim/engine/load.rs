@@ -270,9 +270,9 @@ impl Node {
         self.impaired_until.is_some()
     }
 
-    /// Its checks wait for an answer this late only now and then, because that would delay its return from a hang.
+    /// Its check's request for a late answer may have been lost in a hang, and waits for a minute.
     pub fn may_seem_to_hang(&self, now: Instant) -> bool {
-        let has_hung = self.misbehaved_at.is_some_and(|at| now.since(at) < PROOF_TIME);
+        let has_hung = self.misbehaved_at.is_some_and(|at| now.since(at) < mins(1));
         has_hung && self.slowness + self.queue.wait > secs(10)
     }
 

@@ -166,6 +166,8 @@ pub struct Node {
     pub web_files: crate::stories::web_files::WebFiles,
     /// Its page is fine for visitors, but lacks the text that the checks look for.
     pub lacks_text: bool,
+    /// In place of a page that lacks the text, checks and probes get a 403. Visitors notice nothing.
+    pub blocks_robots: bool,
     /// Its checks fail from then, until they go by the status alone.
     pub text_lost_at: Option<Instant>,
     /// A further address, which is the source of all its gossip.
@@ -298,6 +300,7 @@ impl Node {
             line: None,
             web_files: Default::default(),
             lacks_text: false,
+            blocks_robots: false,
             text_lost_at: None,
             sends_from: None,
             cannot_fork: false,

@@ -69,7 +69,7 @@ impl World {
     fn under_load(&mut self, index: usize, answer: Outcome) -> (Duration, Outcome) {
         let node = &self.nodes[index];
         let failure = node.failing_share();
-        if !answer.clone().ignoring_text().passed() {
+        if !answer.clone().accepted().passed() {
             (Duration::ZERO, answer)
         } else if failure > 0.0 && self.rng.chance(failure) {
             (Duration::ZERO, Outcome::ServerError("http 502".into()))
@@ -182,6 +182,9 @@ impl crate::engine::node::Node {
     /// Returns the answer of the app with this index, or `None` if it hangs.
     fn answer(&self, app: usize) -> Option<Outcome> {
         match self.health.get(app) {
+            Some(Health::Up) if self.lacks_text && self.blocks_robots => {
+                Some(Outcome::Wrong("http 403".into()))
+            }
             Some(Health::Up) if self.lacks_text => Some(Outcome::Mismatch(
                 "http 200, body does not contain \"</html>\"".into(),
                 Remarks { certificate: self.certificate, ..Remarks::default() },

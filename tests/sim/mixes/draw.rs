@@ -122,6 +122,7 @@ fn draw(rng: &mut Rng, features: Vec<Feature>) -> Drawn {
         plot.steps.extend(replacement(rng, servers));
     }
 
+    plot.cluster.blocks_robots = features.contains(&Feature::WrongCheck) && rng.chance(0.5);
     plot.steps.sort_by_key(|step| step.at);
     Drawn { plot, features, database_returns_at }
 }
@@ -143,6 +144,7 @@ fn settings(rng: &mut Rng, features: &[Feature]) -> Mix {
             has_hairpin: rng.chance(0.5),
             cache_secs: [0, 60][rng.below(2)],
         }),
+        blocks_robots: false,
     }
 }
 

@@ -185,22 +185,6 @@ fn stored_plots() {
     play_stored("mixes", |plot, seed| play(plot, seed, None));
 }
 
-/// A fault of picored that is not mended yet.
-#[test]
-#[should_panic = "is dead in DNS"]
-fn a_lost_request_delays_a_repair() {
-    let plot = include_str!("../plots/lost-request.txt").parse().unwrap();
-    (1..=5).for_each(|seed| _ = play(&plot, seed, None));
-}
-
-/// The same fault. If the hang answers its requests, as in `mixes/9402613.txt`, the repair is in time.
-#[test]
-#[should_panic = "is dead in DNS"]
-fn a_lost_request_delays_a_repair_in_an_overload() {
-    let plot = include_str!("../plots/lost-request-in-an-overload.txt").parse().unwrap();
-    (1..=5).for_each(|seed| _ = play(&plot, seed, None));
-}
-
 /// Each backup looks well until it gets the visitors. Two rounds and the 15 minutes between them are over after 40.
 #[test]
 fn a_lasting_overload_does_not_keep_going_round_the_backups() {
@@ -355,6 +339,7 @@ pub fn play_drawn(drawn: &Drawn, seed: u64) -> Outcome {
 
 pub fn play(written: &Plot<Mix>, seed: u64, database_returns_at: Option<Duration>) -> Outcome {
     let mut world = start(&written.cluster, seed);
+    world.nodes.iter_mut().for_each(|node| node.blocks_robots = written.cluster.blocks_robots);
     let began = world.now;
     let mut plot = Playback::starting_now(&world, written);
     let periods = [

@@ -29,6 +29,8 @@ pub struct Mix {
     /// The file lists [`LISTED`] servers. The last one is new, and has yet to start.
     pub pool: bool,
     pub home_line: Option<HomeLine>,
+    /// A server that lacks the text answers checks and probes with 403 instead.
+    pub blocks_robots: bool,
 }
 
 impl Cluster for Mix {

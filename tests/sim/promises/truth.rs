@@ -27,13 +27,17 @@ pub fn disagreement(world: &mut World, plot: &Playback) -> Option<String> {
         let why = world.ask(index, r#"{"cmd":"why"}"#);
         for row in why["apps"][0]["addresses"].as_array().expect("a list") {
             let server = world.node(row["node"].as_str().expect("a name"));
+            let possible = possible_verdicts(world, plot, server);
             let verdict = match row["verdict"].as_str().expect("a word") {
                 "mismatch" if server.lacks_text => "well",
+                "failing" if server.lacks_text && server.blocks_robots && possible.contains(&"well") => {
+                    "well"
+                }
                 "well" if server.lacks_text => "well without the text",
                 "unreachable" if is_too_slow_at_new_address(server) => "slow",
                 verdict => verdict,
             };
-            if !possible_verdicts(world, plot, server).contains(&verdict) {
+            if !possible.contains(&verdict) {
                 return Some(format!(
                     "{} is {:?}, but why on server {index} says {row}",
                     server.name,

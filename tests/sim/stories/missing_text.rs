@@ -1,4 +1,4 @@
-//! The page loses the text that the checks look for, as when a minifier drops `</html>`.
+//! The servers' answer stops being the one that the checks expect: a minifier drops `</html>`, or an update blocks robots.
 
 use picored::safety::ranking::backup::Backup;
 
@@ -9,7 +9,18 @@ use crate::stories::failover::at_rest;
 use crate::stories::readme;
 use crate::{for_seeds, mins, secs};
 
-const HEADLINE: &str = "SITE WITHOUT THE EXPECTED TEXT";
+/// With half of the seeds, the checks get a 403 instead of a page without the text.
+fn blocks_robots(seed: u64) -> bool {
+    seed % 4 >= 2
+}
+
+fn lacking(seed: u64) -> &'static str {
+    if blocks_robots(seed) { "the expected status" } else { "the expected text" }
+}
+
+fn headline(seed: u64) -> String {
+    format!("site without {}", lacking(seed)).to_uppercase()
+}
 
 fn cluster(seed: u64, backup: Option<Backup>) -> World {
     at_rest(World::new(seed).nodes(2 + seed as usize % 2).with(|settings| {
@@ -26,9 +37,11 @@ fn without_text(seed: u64, backup: Option<Backup>) -> World {
     world.outside.mails.clear();
 
     world.run_for(secs(seed % 10));
-    world.nodes.iter_mut().for_each(|node| node.lacks_text = true);
-    world.run_for(mins(3));
-    assert_eq!(world.records("web"), before, "{}", world.blame("DNS has changed"));
+    for node in &mut world.nodes {
+        (node.lacks_text, node.blocks_robots) = (true, blocks_robots(seed));
+    }
+    let changed = world.run_until(mins(3), |world| world.records("web") != before);
+    assert_eq!(changed, None, "{}", world.blame("DNS has changed"));
     world
 }
 
@@ -55,9 +68,10 @@ fn the_alert_says_that_all_answer_and_status_is_critical() {
         let mails = mailbox::list(&world.outside.mails);
         let first = &world.outside.mails[0].told;
 
-        assert!(first.summary.starts_with(HEADLINE), "{mails}");
+        assert!(first.summary.starts_with(&headline(seed)), "{mails}");
         assert!(
-            first.text.contains("all servers answer") && first.text.contains("</html>"),
+            first.text.contains("all servers answer")
+                && first.text.contains(if blocks_robots(seed) { "403" } else { "</html>" }),
             "{}",
             first.text
         );
@@ -66,7 +80,25 @@ fn the_alert_says_that_all_answer_and_status_is_critical() {
 
         let status = world.ask(0, r#"{"cmd":"status"}"#);
         assert_eq!((&status["code"], &status["apps"][0]["site"]), (&2.into(), &"down".into()));
-        assert!(status["summary"].to_string().contains("no server has the expected text"), "{status}");
+        assert!(status["summary"].to_string().contains(lacking(seed)), "{status}");
+    });
+}
+
+/// `maint run` and deploy read these fields.
+#[test]
+fn status_shows_a_check_with_an_unexpected_answer_as_failed_unless_all_lack_only_the_text() {
+    for_seeds(4, |seed| {
+        let check = |world: &mut World| {
+            let status = world.ask(0, r#"{"cmd":"status","verbose":true}"#);
+            let check = &status["apps"][0]["checks"][0];
+            (check["state"] == "up", check["last_passed"] == true)
+        };
+        let mut world = without_text(seed, None);
+        assert_eq!(check(&mut world), (!blocks_robots(seed), !blocks_robots(seed)));
+
+        world.node_mut("n2").lacks_text = false;
+        world.run_for(mins(1));
+        assert_eq!(check(&mut world), (false, false));
     });
 }
 
@@ -125,7 +157,7 @@ fn a_dead_server_leaves_and_one_without_its_picored_stays() {
 fn a_real_outage_of_the_site_is_a_new_alert() {
     for_seeds(8, |seed| {
         let mut world = without_text(seed, None);
-        for (health, words) in [(Health::Wrong, "SITE DOWN"), (Health::Up, HEADLINE)] {
+        for (health, words) in [(Health::Wrong, "SITE DOWN"), (Health::Up, &headline(seed))] {
             for name in world.names() {
                 world.set_health(&name, "web", health);
             }

@@ -92,7 +92,7 @@ impl Identity {
 
     /// Whether the app has no address left on this server. It is false while an operator forces the app's state.
     pub fn has_lost_all(&self, own: &OwnApp) -> bool {
-        self.lost_by(own).is_some() && self.remaining_for(own).is_empty() && !own.checks.is_forced()
+        self.lost_by(own).is_some() && self.remaining_for(own).is_empty() && !own.is_forced()
     }
 
     /// Whether the loss of `addr` is watched for the app. It must be one of the app's addresses, and the app needs the

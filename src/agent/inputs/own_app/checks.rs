@@ -8,11 +8,13 @@ use crate::agent::{Action, Agent, AppConfig, OwnApp};
 use crate::check::attempt::Outcome;
 use crate::check::{self, names};
 use crate::delivery::EventKind;
+use crate::limits::LATE_REQUESTS_MAX;
 use crate::time::Instant;
 
 impl Agent {
     /// Forwards the checks' actions to the driver, and sets `needs_pass` if an app changed.
-    pub(crate) fn drain_checks(&mut self) {
+    pub(crate) fn drain_checks(&mut self, now: Instant) {
+        start_late_requests(now, &mut self.apps);
         // `removed_apps` are those that a reload has removed while their check programs were still running.
         for own in self.apps.iter_mut().chain(&mut self.removed_apps) {
             let app = own.number;
@@ -65,7 +67,7 @@ impl Agent {
                         outcome => outcome,
                     };
                     own.checks.handle_attempt(now, check, outcome);
-                    self.drain_checks();
+                    self.drain_checks(now);
                     self.sample_failures(now);
                 }
             }
@@ -109,5 +111,15 @@ impl Agent {
             publish: own.publish.clone(),
         };
         self.apps.iter().map(config).collect()
+    }
+}
+
+/// Gives the free places for a late answer to the checks that have waited longest.
+fn start_late_requests(now: Instant, apps: &mut [OwnApp]) {
+    let open: usize = apps.iter().map(|own| own.checks.late_requests()).sum();
+    for _ in open..LATE_REQUESTS_MAX {
+        let wanting = apps.iter_mut().filter(|own| own.checks.wants_late_request_since().is_some());
+        let Some(own) = wanting.min_by_key(|own| own.checks.wants_late_request_since()) else { return };
+        own.checks.start_late_request(now);
     }
 }

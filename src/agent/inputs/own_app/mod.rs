@@ -24,8 +24,8 @@ use crate::rng::Rng;
 use crate::safety;
 use crate::safety::copies::OwnCopy;
 use crate::safety::ranking::Memory;
-use crate::safety::ranking::standing::Standing;
 use crate::safety::ranking::steadiness::LastFailure;
+use crate::safety::standing::Standing;
 use crate::time::Instant;
 use role::OwnRole;
 
@@ -107,19 +107,21 @@ impl OwnApp {
     /// `rng` spreads the times of the first checks.
     pub fn new(number: usize, config: AppConfig, rng: &mut Rng, now: Instant) -> Self {
         let checks = App::new(config.check, rng, now);
+        let mut standing = Standing::default();
+        standing.handle_checks(now, &checks);
         Self {
             number,
             policy: config.policy,
             publish: config.publish,
             last_results: CheckResults::of(&checks),
             last_review: LastReview {
-                state: checks.state(),
+                state: standing.local.state(),
                 since: now,
                 cause: None,
                 trend: Trend::default(),
             },
             checks,
-            standing: Standing::default(),
+            standing,
             last_desired: None,
             left_dns_at: None,
             copy_advice: None,
@@ -170,13 +172,9 @@ impl OwnApp {
 /// The results of an app's checks whose change requires a new pass.
 #[derive(PartialEq, Eq)]
 struct CheckResults {
-    state: AppState,
-    is_forced: bool,
     findings: Findings,
     /// Set if the checks cannot even be started.
     is_untried: bool,
-    /// Set if a check is down because of the status or the body that it gets.
-    answers_wrongly: bool,
     certificate: Option<Expiry>,
     /// What the setting `version` has read, which identifies the content of the site.
     version: Reading,
@@ -187,11 +185,8 @@ struct CheckResults {
 impl CheckResults {
     fn of(app: &App) -> Self {
         Self {
-            state: app.state(),
-            is_forced: app.is_forced(),
             findings: app.findings(),
-            is_untried: app.is_untried(),
-            answers_wrongly: app.answers_wrongly(),
+            is_untried: app.has_untried_check(),
             certificate: app.certificate(),
             version: app.version(),
             names: app.names(),

@@ -1,15 +1,15 @@
 //! The state that this server announces for one of its apps, and the explanation of that state.
 //!
-//! The checks alone do not decide it. The app's *standing* does (`safety/ranking/standing.rs`), and can differ from them in
+//! The checks alone do not decide it. The app's *standing* does (`safety/standing/`), and can differ from them in
 //! both directions. An app whose checks pass is out if it is an old copy of the site. An app that fails some checks is
 //! *kept* in if the whole site is overloaded, because its visitors would only add to the others' load.
 
 use crate::agent::OwnApp;
 use crate::agent::operator::overrides::Overrides;
-use crate::check::{AppState, Strain};
+use crate::check::{AppState, Findings, Strain};
 use crate::safety::copies::CopyState;
-use crate::safety::ranking::standing::{OwnFacts, Situation};
 use crate::safety::ranking::tags::SelfReport;
+use crate::safety::standing::{OwnFacts, Situation};
 use crate::time::Instant;
 
 impl OwnApp {
@@ -18,12 +18,13 @@ impl OwnApp {
     pub fn review(&mut self, now: Instant, situation: Situation) -> bool {
         let (state_before, report_before) = (self.state(), self.report());
         self.standing.situation = situation;
-        self.standing.review(now, &mut self.checks, self.site_version.state.has_missed_release());
+        self.standing.review(now, &self.checks, self.site_version.state.has_missed_release());
+        self.checks.set_hurried(now, self.standing.hurries());
 
         // Update the text of the cause. The text of a kept app has its share of failures, which keeps changing. So the
         // old text stays while the app remains kept and its checks have the same trend. Otherwise the tag would change
         // all the time.
-        let trend = self.checks.findings().trend; // Whether the checks pass, fail or alternate right now.
+        let trend = self.findings().trend; // Whether the checks pass, fail or alternate right now.
         let stays_kept = report_before.strain == Some(Strain::Kept) && self.strain() == Some(Strain::Kept);
         if !stays_kept || trend != self.last_review.trend || self.last_review.cause.is_none() {
             self.last_review.cause = self.standing_text(now).map(Into::into);
@@ -40,6 +41,22 @@ impl OwnApp {
     /// The state that this server announces in the tag `a.APP`.
     pub fn state(&self) -> AppState {
         self.standing.state(self.facts())
+    }
+
+    /// What the checks have found, as the standing has judged it.
+    pub fn findings(&self) -> Findings {
+        self.standing.local.findings()
+    }
+
+    /// Whether the operator has forced the app up or down.
+    pub fn is_forced(&self) -> bool {
+        self.standing.local.is_forced()
+    }
+
+    /// Overrides the state, optionally until a deadline. `None` ends the override.
+    pub fn force(&mut self, now: Instant, to: Option<AppState>, until: Option<Instant>) {
+        self.checks.set_in_maintenance(to == Some(AppState::Maint));
+        self.standing.force(now, &self.checks, to, until);
     }
 
     /// Since when the app has had its current [`OwnApp::state`].
@@ -75,12 +92,12 @@ impl OwnApp {
 
     /// Whether the app would be up if no override and no old copy kept it out.
     pub fn can_serve(&self) -> bool {
-        self.standing.can_serve(self.checks.findings())
+        self.standing.can_serve(self.findings())
     }
 
     /// The current explanation of the app's state, for `status` and `why`.
     pub fn summary(&self, now: Instant) -> String {
-        self.standing_text(now).unwrap_or_else(|| self.checks.summary(now))
+        self.standing_text(now).unwrap_or_else(|| self.standing.local.summary(now, &self.checks))
     }
 
     /// Why the local instance is not well. The text stays the same while that lasts.
@@ -88,7 +105,7 @@ impl OwnApp {
         // An operator's reason for an override comes first, then the standing's, and then the output of a failed check.
         let cause = match overrides.of_own(self.name()) {
             Some(entry) => &*entry.reason,
-            None => self.last_review.cause.as_deref().or(self.checks.failure())?,
+            None => self.last_review.cause.as_deref().or(self.standing.local.failure())?,
         };
         Some(cause).filter(|cause| !cause.is_empty())
     }
@@ -109,6 +126,6 @@ impl OwnApp {
 
     /// The input of the standing.
     fn facts(&self) -> OwnFacts<'_> {
-        OwnFacts::of(&self.checks, self.site_version.state.has_missed_release())
+        self.standing.facts(&self.checks, self.site_version.state.has_missed_release())
     }
 }

@@ -68,7 +68,6 @@ impl ProbeBuilder<'_> {
             healthy_peers,
             request,
             needs_reply: false,
-            ignores_text: app.need.ignores_text,
             every: VERIFY_EVERY,
         })
     }

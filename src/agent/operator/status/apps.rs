@@ -3,6 +3,8 @@
 use super::view::View;
 use crate::agent::OwnApp;
 use crate::agent::operator::rolling::may_relieve;
+use crate::check::AppState;
+use crate::check::attempt::{Outcome, Unexpected};
 use crate::check::schedule::Schedule;
 use crate::control;
 use crate::delivery::AppDecision;
@@ -19,7 +21,7 @@ impl View<'_> {
         let publish = decision.overall.desired.as_ref();
         let instances = decision.instances.iter().map(|instance| self.instance(own, decision, instance));
         let checks = if verbose {
-            own.checks.checks().map(|check| check_status(self.now, check)).collect()
+            own.checks.checks().map(|check| check_status(self.now, own, check)).collect()
         } else {
             Vec::new()
         };
@@ -27,8 +29,8 @@ impl View<'_> {
             name: decision.name.to_string(),
             site: decision.site.into(),
             state: if has_instance { own.state().into() } else { control::NOT_SERVED },
-            forced: own.checks.is_forced(),
-            forced_for_secs: own.checks.forced_until().map(|until| until.since(self.now).as_secs()),
+            forced: own.is_forced(),
+            forced_for_secs: own.standing.local.forced_until().map(|until| until.since(self.now).as_secs()),
             since: self.wall.unix_secs(own.since()),
             since_secs: self.now.since(own.since()).as_secs(),
             summary: if has_instance {
@@ -77,14 +79,19 @@ impl View<'_> {
     }
 }
 
-fn check_status(now: Instant, check: &Schedule) -> control::Check {
+/// Releases and deploys go by this, so an unexpected answer is shown as a failure. Only a page that lacks the text on all
+/// servers passes.
+fn check_status(now: Instant, own: &OwnApp, check: &Schedule) -> control::Check {
+    let fails = |answer: Unexpected| answer == Unexpected::Status || !own.standing.local.shares_answer();
+    let is_down = check.unexpected().is_some_and(fails);
+    let has_passed = |outcome: &Outcome| outcome.passed() && !outcome.unexpected().is_some_and(fails);
     control::Check {
         target: check.config().target.to_string(),
-        state: check.state().into(),
-        passes: check.passes(),
-        fails: check.fails(),
+        state: if is_down { AppState::Down } else { check.state() }.into(),
+        passes: if is_down { 0 } else { check.passes() },
+        fails: if is_down { check.fails().max(check.config().fall) } else { check.fails() },
         last: check.last().map(|(_, outcome)| outcome.text().to_owned()),
-        last_passed: check.last().map(|(_, outcome)| outcome.passed()),
+        last_passed: check.last().map(|(_, outcome)| has_passed(outcome)),
         last_secs_ago: check.last().map(|(at, _)| now.since(at).as_secs()),
     }
 }

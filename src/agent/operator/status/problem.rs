@@ -1,5 +1,6 @@
 //! The kinds of problem that `status` lists, and their severity. `problems/` finds them, and `problem_text.rs` words them.
 
+use crate::check::attempt::Unexpected;
 use core::net::IpAddr;
 use core::time::Duration;
 use std::rc::Rc;
@@ -19,9 +20,8 @@ use crate::safety::ranking::site::SiteState;
 /// advice.
 pub enum Problem<'a> {
     // Whole sites.
-    /// The apps whose sites are in this state. `lacks_text` means that servers answer, but without the text that the check
-    /// expects.
-    Sites { state: SiteState, lacks_text: bool, apps: Vec<String> },
+    /// The apps whose sites are in this state. `unexpected` is set if servers answer, but not as the check expects.
+    Sites { state: SiteState, unexpected: Option<Unexpected>, apps: Vec<String> },
     /// A large group has few healthy spare servers left.
     SparesLow { app: &'a str, spares: Spares },
     /// A rule has changed the app's desired set, or keeps one of its servers out.

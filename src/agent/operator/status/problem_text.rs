@@ -15,13 +15,13 @@ impl fmt::Display for Problem<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             // Whole sites.
-            Self::Sites { state, lacks_text, apps } => {
+            Self::Sites { state, unexpected, apps } => {
                 let (noun, verb) = if apps.len() == 1 { ("site", "is") } else { ("sites", "are") };
                 write!(
                     f,
                     "the {noun} {} {verb} {}",
                     alike::few(apps),
-                    site_text::describe(*state, *lacks_text)
+                    site_text::describe(*state, *unexpected)
                 )
             }
             Self::SparesLow { app, spares } => {

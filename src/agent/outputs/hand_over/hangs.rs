@@ -17,7 +17,7 @@ impl Agent {
         for own in &mut self.apps {
             own.checks.handle_waiting_connections(now, waiting);
         }
-        self.drain_checks();
+        self.drain_checks(now);
         self.after_frequent_input(now);
     }
 }

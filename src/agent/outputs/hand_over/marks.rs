@@ -89,7 +89,7 @@ impl HandOver {
         if app.published.as_ref().is_some_and(|set| local.is_in(set)) {
             own.hand_over.visited_until = now + LAST_VISITORS;
         }
-        let facts = Local { checks: own.checks.findings(), has_visitors: now < own.hand_over.visited_until };
+        let facts = Local { checks: own.findings(), has_visitors: now < own.hand_over.visited_until };
         // The mark `Out` makes the web server hand all visitors over.
         let mark = mark(local, facts, &app.instances, &own.policy, &app.overall);
         let was_out = core::mem::replace(&mut own.hand_over.is_out, mark == Mark::Out);
@@ -121,7 +121,7 @@ impl HandOver {
 
         let takers = takers(local, &app.instances, &own.policy, &app.overall);
         // A failed test is no alarm while no server could take the visitors, or while this one is failing.
-        if takers.is_empty() || own.checks.has_just_failed() || local.fault.is_some() {
+        if takers.is_empty() || own.findings().has_just_failed || local.fault.is_some() {
             // This restarts the time for which tests must fail before the alarm.
             own.hand_over.excuse();
         }

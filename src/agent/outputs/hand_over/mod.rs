@@ -116,7 +116,7 @@ impl HandOver {
         // A test write that was not refused is ignored in two cases. The mark that makes the web server refuse may not
         // be written yet. Or a check has just failed: the web server may have stopped, and then takes no writes either
         // and has its own alarm.
-        if has_refused || !(self.marks.is_test_waiting || own.checks.has_just_failed()) {
+        if has_refused || !(self.marks.is_test_waiting || own.findings().has_just_failed) {
             own.standby.handle_test(now, has_refused);
         }
         let saved = &mut own.role.saved;

@@ -14,8 +14,8 @@ use crate::check::{AppState, Strain};
 use crate::limits::APPS_MAX;
 use crate::membership::PacketLoss;
 use crate::safety::copies::{CopyState, LEARNING_TIME, OwnCopy};
-use crate::safety::ranking::standing::Damping;
 use crate::safety::role::Role;
+use crate::safety::standing::Damping;
 use crate::time::Instant;
 
 impl Agent {

@@ -56,12 +56,12 @@ impl Agent {
     }
 
     /// The apps that need no `grace`, the time to come up, in the next process. If that process follows at once, they
-    /// are all that have come up. Otherwise they are those that answer without the text that their check expects,
+    /// are all that have come up. Otherwise they are those whose usual answer is unexpected,
     /// because no check would pass and end their `grace`. `None` leaves the field out of the file.
     fn apps_without_grace(&self, now: Instant, is_restarting: bool) -> Option<Vec<Box<str>>> {
         let mut apps = Vec::new();
-        for own in self.apps.iter().filter(|own| own.checks.has_started(now)) {
-            if is_restarting || own.checks.findings().lacks_text {
+        for own in self.apps.iter().filter(|own| own.standing.local.has_started(now, &own.checks)) {
+            if is_restarting || own.findings().unexpected.is_some() {
                 apps.push(own.name().into());
             }
         }

@@ -55,13 +55,13 @@ fn app_value(identity: &Identity, own: &OwnApp, is_leaving: bool) -> String {
     let state = if is_leaving { AppState::Maint } else { own.state() };
     let word = if state != AppState::Maint && identity.has_lost_all(own) {
         AppState::Down.as_str()
-    } else if state == AppState::Unknown && own.checks.is_untried() {
+    } else if state == AppState::Unknown && own.checks.has_untried_check() {
         // This node cannot start the app's checks, which makes the other nodes probe the app.
         view::UNTRIED
     } else {
         state.as_str()
     };
-    let suffix = if own.checks.is_forced() && !is_leaving { "!" } else { "" };
+    let suffix = if own.is_forced() && !is_leaving { "!" } else { "" };
     format!("{word}{suffix}")
 }
 

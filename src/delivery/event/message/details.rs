@@ -18,7 +18,8 @@ use crate::tags::{Name, to_text};
 use crate::text::{alike, duration, rfc3339, visible};
 
 const OVERLOAD_ADVICE: &str = "Too few servers are healthy, because of load or a fault, so picored keeps every server that still answers.";
-const MISSING_TEXT_ADVICE: &str = "Until a server has the text again, picored only checks the status code.";
+const UNEXPECTED_ADVICE: &str =
+    "Until a server answers as expected, picored accepts any status below 500, and failover goes on.";
 
 impl AlertMessage<'_> {
     /// Returns all lines of the details.
@@ -38,8 +39,8 @@ impl AlertMessage<'_> {
         if shown.iter().any(|item| item.is_firing() && item.event.kind == EventKind::SiteOverloaded) {
             lines.push(OVERLOAD_ADVICE.into());
         }
-        if shown.iter().any(|item| item.is_firing() && item.event.is_missing_text()) {
-            lines.push(MISSING_TEXT_ADVICE.into());
+        if shown.iter().any(|item| item.is_firing() && item.event.unexpected().is_some()) {
+            lines.push(UNEXPECTED_ADVICE.into());
         }
 
         if let Some(records) = self.unmanaged_records() {

@@ -53,9 +53,8 @@ fn addition(server: &PublishedServer<'_>, detail: Detail) -> String {
     if server.lags() {
         return format!(" but is NOT PUBLISHED yet{}", obstacle(server, detail));
     }
-    // The server answers, but its page lacks the text that the check looks for.
     if verdict == Verdict::Mismatch {
-        return ", but lacks the expected text".into();
+        return ", but does not answer as expected".into();
     }
     // The server is healthy, and only `publish_max` keeps it out of DNS.
     if server.is_backup() && detail != Detail::Least {

@@ -59,8 +59,8 @@ impl AlertMessage<'_> {
     /// The advice for an alarm, with the placeholders `{node}` and `{app}`.
     fn step(&self, alarm: &Occurrence) -> &'static str {
         match alarm.kind {
-            // The servers answer, but their page lacks the text that the check expects.
-            EventKind::SiteDown if alarm.is_missing_text() => {
+            // The servers answer, but not as the check expects.
+            EventKind::SiteDown if alarm.unexpected().is_some() => {
                 "Look at the page. If it is fine, correct the check on all servers."
             }
             EventKind::SiteDown | EventKind::SiteOverloaded => {

@@ -2,11 +2,11 @@
 //!
 //! Each begins with the state, so that a subject line keeps it however long the names are.
 //!
-//! Such a sentence is a *headline*, and comes before those about single servers. Sites with the same news share one. The
-//! *text* is what a check expects to find in the page.
+//! Such a sentence is a *headline*, and comes before those about single servers. Sites with the same news share one.
 
 use super::phrases::{duration_phrase, short_cause};
 use super::{AlertMessage, Detail};
+use crate::check::attempt::Unexpected;
 use crate::delivery::event::batch::Item;
 use crate::delivery::event::filter;
 use crate::delivery::inputs::event_kind::EventKind;
@@ -26,8 +26,8 @@ pub(super) struct Headline<'a> {
 enum News {
     Down,
     StillDown,
-    /// Servers answer, but without the expected text.
-    LacksText,
+    /// Servers answer, but not as the check expects.
+    Unexpected(Unexpected),
     Overloaded,
     StillOverloaded,
     /// The outage was over before its alarm could be sent.
@@ -51,7 +51,7 @@ impl<'a> AlertMessage<'a> {
         // The sites that an earlier message has reported, and that are still down. If another site has just gone down,
         // they are all listed in its headline.
         let has_new_outage = headlines.iter().any(|headline| headline.news == News::Down);
-        let down = self.outages.of_kind(EventKind::SiteDown).filter(|alarm| !alarm.is_missing_text());
+        let down = self.outages.of_kind(EventKind::SiteDown).filter(|alarm| alarm.unexpected().is_none());
         for alarm in down.filter(|alarm| self.was_reported(alarm)) {
             if has_new_outage {
                 add(&mut headlines, News::Down, alarm);
@@ -75,7 +75,7 @@ impl<'a> AlertMessage<'a> {
         // The event is an alarm whose outage still lasts. Its kind is `SiteDown` or `SiteOverloaded`.
         if item.is_firing() {
             return match (event.kind, event.is_reminder()) {
-                _ if event.is_missing_text() => News::LacksText,
+                _ if let Some(answer) = event.unexpected() => News::Unexpected(answer),
                 (EventKind::SiteDown, false) => News::Down,
                 (EventKind::SiteDown, true) => News::StillDown,
                 (_, false) => News::Overloaded,
@@ -116,10 +116,14 @@ impl<'a> AlertMessage<'a> {
         let statement = match headline.news {
             News::Down => format!("no server serves {names}{because}"),
             News::StillDown => format!("no server serves {names}{}", duration_phrase("after", longest)),
-            News::LacksText if headline.events.iter().all(|event| self.do_all_answer(event)) => {
-                format!("all servers answer for {names}, but lack the text{because}")
+            News::Unexpected(answer) => {
+                let fault = if answer == Unexpected::Text { "lack the text" } else { "fail the check" };
+                if headline.events.iter().all(|event| self.do_all_answer(event)) {
+                    format!("all servers answer for {names}, but {fault}{because}")
+                } else {
+                    format!("the servers that still answer for {names} {fault}{because}")
+                }
             }
-            News::LacksText => format!("the servers that still answer for {names} lack the text{because}"),
             News::Overloaded | News::StillOverloaded => format!("some requests to {names} fail{because}"),
             News::WasDown => format!("no server served {names}{lasting}{because}"),
             News::WasOverloaded => format!("some requests to {names} failed{lasting}{because}"),
@@ -129,7 +133,7 @@ impl<'a> AlertMessage<'a> {
         format!("{label}: {statement}")
     }
 
-    /// Whether every server of the site answers, though without the expected text.
+    /// Whether every server of the site answers, though not as expected.
     fn do_all_answer(&self, site: &Occurrence) -> bool {
         let app = self.world.app(site.app_name());
         app.is_some_and(|app| app.statuses().all(|status| status.verdict == Verdict::Mismatch))
@@ -152,7 +156,8 @@ impl Headline<'_> {
         let state = match self.news {
             News::Down => "down",
             News::StillDown => "still down",
-            News::LacksText => "without the expected text",
+            News::Unexpected(Unexpected::Text) => "without the expected text",
+            News::Unexpected(Unexpected::Status) => "without the expected status",
             News::Overloaded => "overloaded",
             News::StillOverloaded => "still overloaded",
             News::WasDown | News::WasOverloaded | News::Recovered => "recovered",
@@ -163,8 +168,8 @@ impl Headline<'_> {
             count => format!("{count} sites {state}"),
         };
 
-        // The three most urgent kinds of news are in capitals.
-        if self.news <= News::LacksText { label.to_ascii_uppercase() } else { label }
+        // The most urgent kinds of news are in capitals.
+        if self.news < News::Overloaded { label.to_ascii_uppercase() } else { label }
     }
 
     /// The cause, if all of the headline's sites have the same one.

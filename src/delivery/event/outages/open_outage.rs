@@ -60,9 +60,9 @@ impl OpenOutage {
 
     /// Copies this outage's start and original cause to its next alarm.
     fn carry_over_to(&self, alarm: &mut Occurrence) {
-        // Until now the site's servers answered, and only lacked the text that the check expects, so visitors may have
+        // Until now the site's servers answered, though not as the check expects, so visitors may have
         // been served. The real outage begins with the new alarm, which therefore keeps its own start.
-        if self.alarm.is_missing_text() && !alarm.is_missing_text() {
+        if self.alarm.unexpected().is_some() && alarm.unexpected().is_none() {
             return;
         }
 

@@ -5,8 +5,9 @@
 
 use super::Outages;
 use super::causes::{Causes, announced_cause, without_count};
+use crate::check::attempt::Unexpected;
 use crate::delivery::inputs::event_kind::EventKind;
-use crate::delivery::inputs::occurrence::{MISSING_TEXT, Occurrence, Outage, one_line};
+use crate::delivery::inputs::occurrence::{MISSING_TEXT, Occurrence, Outage, UNEXPECTED_STATUS, one_line};
 use crate::delivery::inputs::world::{AppDecision, World};
 use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::{Instance, Verdict};
@@ -22,10 +23,14 @@ impl Outages {
             _ => return None,
         };
 
-        // The servers may answer, but without the text that the check expects. That case has its own *key*, the value
+        // The servers may answer, but not as the check expects. That case has its own *key*, the value
         // that identifies an alarm's cause. If they then stop answering altogether, the key changes, and the alarm is
         // sent again.
-        let key = if app.lacks_text() { MISSING_TEXT } else { "" };
+        let key = match app.unexpected() {
+            Some(Unexpected::Text) => MISSING_TEXT,
+            Some(Unexpected::Status) => UNEXPECTED_STATUS,
+            None => "",
+        };
         let outage =
             Outage { why: one_line(&why), key: key.into(), since: world.unix_now, ..Outage::default() };
         self.raise(world, Occurrence { outage: Some(outage), ..Occurrence::of_site(kind, &app.name) })

@@ -81,7 +81,7 @@ impl<'a> View<'a> {
                 "{app}: the hand-over no longer works here; run `picored doctor`"
             )));
         }
-        if own.awaits_checks() && own.checks.has_just_failed() {
+        if own.awaits_checks() && own.findings().has_just_failed {
             problems.push(Problem::NotStarted { app, checks: own.summary(self.now) });
         }
     }

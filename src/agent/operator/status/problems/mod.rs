@@ -13,6 +13,7 @@ mod this_node;
 
 use crate::agent::operator::status::problem::{Problem, Severity};
 use crate::agent::operator::status::view::View;
+use crate::check::attempt::Unexpected;
 use crate::control;
 use crate::membership::Member;
 use crate::safety::Reason;
@@ -89,16 +90,18 @@ impl<'a> View<'a> {
                 problems.insert(0, Problem::StandIn { app: &app.name, standby });
             }
         }
-        for (state, lacks_text) in
-            [(SiteState::Overloaded, false), (SiteState::Down, true), (SiteState::Down, false)]
-        {
-            if let Some(problem) = self.sites_in(state, lacks_text) {
+        for (state, unexpected) in [
+            (SiteState::Overloaded, None),
+            (SiteState::Down, Some(Unexpected::Text)),
+            (SiteState::Down, Some(Unexpected::Status)),
+            (SiteState::Down, None),
+        ] {
+            if let Some(problem) = self.sites_in(state, unexpected) {
                 problems.insert(0, problem);
             }
         }
         if problems.is_empty() {
-            let lacks_text = false;
-            problems.extend(self.sites_in(SiteState::Degraded, lacks_text));
+            problems.extend(self.sites_in(SiteState::Degraded, None));
         }
     }
 
@@ -112,11 +115,11 @@ impl<'a> View<'a> {
         }
     }
 
-    /// One problem for all sites in `state`. `lacks_text` selects those that answer without the text that the check expects.
-    fn sites_in(&self, state: SiteState, lacks_text: bool) -> Option<Problem<'a>> {
-        let apps = self.decisions.iter().filter(|app| app.site == state && app.lacks_text() == lacks_text);
+    /// One problem for all sites in `state`. Those with an `unexpected` answer get their own.
+    fn sites_in(&self, state: SiteState, unexpected: Option<Unexpected>) -> Option<Problem<'a>> {
+        let apps = self.decisions.iter().filter(|app| app.site == state && app.unexpected() == unexpected);
         let apps: Vec<String> = apps.map(|app| app.name.to_string()).collect();
-        if apps.is_empty() { None } else { Some(Problem::Sites { state, lacks_text, apps }) }
+        if apps.is_empty() { None } else { Some(Problem::Sites { state, unexpected, apps }) }
     }
 
     fn running_members(&'a self) -> impl Iterator<Item = &'a Member> {

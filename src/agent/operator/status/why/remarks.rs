@@ -74,7 +74,7 @@ impl View<'_> {
 
         // The app is down and has a door, but accepts visitors. Name the first condition for closing the door that is
         // not met.
-        if !own.checks.answers_wrongly() {
+        if !own.findings().answers_wrongly {
             "; it accepts visitors: only a wrong status or body makes it refuse"
         } else if self.rules.may_act.is_err() {
             "; it accepts visitors: this node may not act"

@@ -10,9 +10,9 @@
 //! changes nothing. With `Void` and `Trial`, its checks alone decide.
 
 use super::damping::Demand;
-use super::site::{Need, Strained};
-use super::standing::{OwnFacts, Standing};
+use super::{OwnFacts, Standing};
 use crate::check::{AppState, Trend};
+use crate::safety::ranking::site::{Need, Strained};
 use crate::time::Instant;
 
 impl Standing {
@@ -26,10 +26,6 @@ impl Standing {
         }
         // Case `idle-backup`: if a backup fails after it has had no visitors for `calm_time`, load is not the cause.
         if checks.state == AppState::Down && now.since(self.used_at) > config.calm_time() {
-            return Demand::Void;
-        }
-        // Nor is load the cause if a server without visitors answers, but without the expected text.
-        if checks.is_mismatch && self.is_out_of_dns() && !self.despite_failures.is_in() {
             return Demand::Void;
         }
         // No check has recently failed at an open port.

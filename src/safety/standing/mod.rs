@@ -2,15 +2,27 @@
 //! published, while it is well, or while it is *impaired* (slow, flaky or an old copy) but the site needs it. Because the
 //! server itself decides this, it does not matter which node runs the handler, or which version that node has.
 //!
-//! `demand.rs` says whether the site wants the impaired server now, and `damping.rs` lets the server enter at once and
-//! leave late. `own_report.rs` explains the result in further tags.
+//! `local.rs` derives the app's state from its checks, with `tolerance.rs` and `hold.rs`. `demand.rs` says whether the site
+//! wants an impaired server now, and `damping.rs` lets it enter at once and leave late. `report.rs` explains the result in
+//! further tags.
+
+mod damping;
+mod demand;
+mod hold;
+mod local;
+mod report;
+mod tolerance;
 
 use core::time::Duration;
 
-pub use super::damping::Damping;
-use super::outage::OutageSigns;
-use super::site::{Need, SiteState, Strained};
-use crate::check::{self, AppState, Findings, Held};
+pub use damping::Damping;
+pub use hold::Held;
+use hold::Hold;
+pub use local::LocalState;
+
+use super::ranking::OutageSigns;
+use super::ranking::site::{Need, SiteState, Strained};
+use crate::check::{self, AppState, Findings};
 use crate::time::{Instant, earliest};
 
 /// What this server remembers in order to decide whether it announces one app as `up`.
@@ -18,15 +30,16 @@ use crate::time::{Instant, earliest};
 pub struct Standing {
     /// What the last pass has found about the site.
     pub situation: Situation,
+    pub local: LocalState,
     /// Keeps this server in although it fails checks.
     pub despite_failures: Damping,
     /// Keeps this server in although it has an old copy of the site.
     pub despite_copy: Damping,
     /// When this server was last in DNS, or the site last needed it.
-    pub(super) used_at: Instant,
+    used_at: Instant,
     /// Set while the servers that `publish_max` admits are under strain, and for `calm_time` afterwards (5 minutes by
     /// default). During that time, the load may only be moving to the next server.
-    pub(super) loaded_until: Option<Instant>,
+    loaded_until: Option<Instant>,
 }
 
 /// What the last pass has found about the site.
@@ -36,8 +49,6 @@ pub struct Situation {
     pub need: Need,
     /// Whether other servers are beginning to fail, or to recover.
     pub outage: OutageSigns,
-    /// A new server stays out of DNS until another one shows the same version of the site, and this one may have it.
-    pub is_version_awaited: bool,
     /// The safety rules for the whole node, such as the quorum, let it act. If they do not, it may be cut off while the
     /// other servers are well.
     pub may_act: bool,
@@ -52,8 +63,9 @@ pub struct Situation {
 pub struct OwnFacts<'a> {
     /// The settings of the app's checks.
     pub config: &'a check::Config,
-    /// What the checks have found.
+    /// What the checks have found, as [`LocalState`] has judged it.
     pub checks: Findings,
+    pub held: Option<Held>,
     /// The app's state, as its checks or the operator have set it.
     pub state: AppState,
     /// This server serves the app, and the operator has not set its state.
@@ -62,37 +74,63 @@ pub struct OwnFacts<'a> {
     pub has_old_copy: bool,
 }
 
-impl<'a> OwnFacts<'a> {
-    pub fn of(app: &'a check::App, has_old_copy: bool) -> Self {
-        Self {
-            config: app.config(),
-            checks: app.findings(),
-            state: app.state(),
-            follows_checks: app.has_instance() && !app.is_forced() && app.state() != AppState::Maint,
-            has_old_copy,
-        }
-    }
-}
-
 impl Standing {
-    /// Applies the latest checks and the latest `situation`, and adjusts the app's checks to the result.
-    pub fn review(&mut self, now: Instant, app: &mut check::App, has_old_copy: bool) {
-        // While no server's page has the text that the checks look for, they go by the HTTP status alone.
-        app.set_ignores_text(now, self.situation.need.ignores_text);
-        self.update(now, OwnFacts::of(app, has_old_copy));
+    /// Applies the latest checks and the latest `situation`.
+    pub fn review(&mut self, now: Instant, app: &check::App, has_old_copy: bool) {
+        self.handle_checks(now, app);
+        self.update(now, self.facts(app, has_old_copy));
 
-        if self.ends_hold(app.findings()) {
-            app.end_hold(now);
+        if self.ends_hold(self.local.held()) {
+            self.local.hold.end(now);
+            self.handle_checks(now, app);
         }
         if self.despite_failures.is_in() {
             // The server is kept in, so its failures must not lengthen a later hold.
-            app.forget_flaps();
+            self.local.hold.forget_flaps();
         }
-        // If the site needs this server or its version, its checks wait longer for a late answer.
-        let is_needed = self.despite_failures.is_in() || self.situation.need.is_high();
-        app.set_in_demand(now, is_needed || self.situation.is_version_awaited);
-        // If another server begins to fail or to recover, the checks run more often.
-        app.set_hurried(now, self.situation.outage.hurries(app.findings().state));
+    }
+
+    /// Brings the local state up to date.
+    pub fn handle_checks(&mut self, now: Instant, app: &check::App) {
+        self.local.update(now, app, self.situation.need.other_answers, self.despite_failures.is_in());
+    }
+
+    /// Overrides the state, optionally until a deadline. `None` ends the override.
+    pub fn force(&mut self, now: Instant, app: &check::App, to: Option<AppState>, until: Option<Instant>) {
+        self.local.force(to, until);
+        self.handle_checks(now, app);
+    }
+
+    /// Forgets the flaps, because the command of a turn may have repaired the app. `is_tested` says that the checks have
+    /// passed since that command, which also ends a hold.
+    pub fn handle_repair(&mut self, now: Instant, app: &check::App, is_tested: bool) {
+        self.local.hold.forget_flaps();
+        if is_tested {
+            self.local.hold.end(now);
+        }
+        self.handle_checks(now, app);
+    }
+
+    /// Forgets the state so far, because a reload has replaced all checks.
+    pub fn handle_new_checks(&mut self) {
+        self.local.hold = Hold::default();
+    }
+
+    /// Whether the checks should run more often, because another server begins to fail or to recover.
+    pub fn hurries(&self) -> bool {
+        self.situation.outage.hurries(self.local.findings().state) || self.local.awaits_repair()
+    }
+
+    pub fn facts<'a>(&self, app: &'a check::App, has_old_copy: bool) -> OwnFacts<'a> {
+        let state = self.local.state();
+        OwnFacts {
+            config: app.config(),
+            checks: self.local.findings(),
+            held: self.local.held(),
+            state,
+            follows_checks: app.has_instance() && !self.local.is_forced() && state != AppState::Maint,
+            has_old_copy,
+        }
     }
 
     /// Decides whether this server is in despite its failures, and despite its old copy.
@@ -145,10 +183,10 @@ impl Standing {
 
     /// Whether to end the app's hold early. After a recovery, the app normally counts as down until `hold_up` has
     /// passed, or longer if it flaps. That ends if the site cannot wait, or the server is in DNS anyway.
-    pub(in crate::safety) fn ends_hold(&self, checks: Findings) -> bool {
+    pub(in crate::safety) fn ends_hold(&self, held: Option<Held>) -> bool {
         let Situation { need, outage, may_act, is_desired, .. } = self.situation;
 
-        let is_needed = match checks.held {
+        let is_needed = match held {
             None => return false,
             // Case `return-together`: a server that is in DNS anyway does not wait, unless the whole site is down.
             Some(_) if is_desired && need.site != SiteState::Down => true,
@@ -163,7 +201,7 @@ impl Standing {
     }
 
     /// Whether this server is neither published nor about to be.
-    pub(super) fn is_out_of_dns(&self) -> bool {
+    fn is_out_of_dns(&self) -> bool {
         self.situation.is_unpublished && !self.situation.is_desired
     }
 
@@ -182,6 +220,7 @@ impl Standing {
             self.despite_failures.next_deadline(),
             self.despite_copy.next_deadline(),
             self.loaded_until,
+            self.local.next_deadline(),
         ])
     }
 }

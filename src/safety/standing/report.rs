@@ -7,10 +7,11 @@
 //! For example, a slow server that the site needs announces `up`, the finding `slow` and the strain `kept`. Once its checks
 //! pass again, it adds `well` as the latest result. `tags.rs` turns the report into tags.
 
-use super::standing::{OwnFacts, Standing};
-use super::tags::{Latest, SelfReport};
-use super::verdict::Verdict;
-use crate::check::{AppState, Held, Strain, Trend};
+use super::{Held, OwnFacts, Standing};
+use crate::check::attempt::Unexpected;
+use crate::check::{AppState, Strain, Trend};
+use crate::safety::ranking::Verdict;
+use crate::safety::ranking::tags::{Latest, SelfReport};
 
 impl Standing {
     /// The tags in which this server says more about the app than `a.APP` does.
@@ -25,7 +26,7 @@ impl Standing {
             finding,
             strain: self.strain(facts, finding),
             latest: self.latest(facts, finding),
-            lacks_text: facts.checks.lacks_text,
+            unexpected: facts.checks.unexpected,
         }
     }
 
@@ -57,9 +58,13 @@ impl Standing {
         }
 
         // `held` is set while the checks pass again, but the app still counts as down.
-        match checks.held {
-            // The page lacks the text that the check looks for.
-            None if checks.is_mismatch => Some(Verdict::Mismatch),
+        match facts.held {
+            None if has_failed
+                && checks.is_last_unexpected
+                && checks.unexpected == Some(Unexpected::Text) =>
+            {
+                Some(Verdict::Mismatch)
+            }
             None if has_failed => finding_of_failed_app(facts),
             _ if has_old_copy => Some(Verdict::OldCopy),
             Some(Held::ForHoldUp) => Some(Verdict::Recovered),
@@ -95,7 +100,7 @@ impl Standing {
             AppState::Up if checks.is_busy => Some(Latest::Busy),
             AppState::Up | AppState::Unknown => None,
             // It announces `down` although its checks pass: it is an old copy, or waits for `hold_up`.
-            AppState::Down if !is_down || checks.held.is_some() => None,
+            AppState::Down if !is_down || facts.held.is_some() => None,
             AppState::Down if checks.is_closed => Some(Latest::Closed),
             // It has given no right answer lately, so `down` says it all.
             AppState::Down if !checks.still_answers => None,

@@ -6,8 +6,17 @@
 
 use core::time::Duration;
 
-use super::{AppState, Held};
+use crate::check::AppState;
 use crate::time::{Instant, flap};
+
+/// Why an app still counts as down although its checks pass again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Held {
+    /// The checks have not yet passed for as long as the setting `hold_up` asks.
+    ForHoldUp,
+    /// The time of `hold_up` is over, but the hold is longer because the app has flapped.
+    ForFlaps,
+}
 
 /// The combined check result with `hold_up` applied.
 #[derive(Debug, Default)]

@@ -1,0 +1,43 @@
+//! Whether this server serves although its usual answer is not the one that its checks expect. It does while no other server
+//! has a better one. So an update that makes all servers answer 403 to the checks changes nothing, and failover keeps working.
+
+use core::time::Duration;
+
+use crate::safety::ranking::site::OtherAnswers;
+use crate::time::Instant;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Tolerance {
+    /// An unexpected answer counts as a failure.
+    #[default]
+    None,
+    /// The server stays up until it is known how the others answer.
+    Waiting,
+    /// No other server has a better answer.
+    Shared,
+    /// Another server's answer has become better. This one has until then to show that it was repaired too.
+    Ending(Instant),
+}
+
+impl Tolerance {
+    /// The tolerance of an answer that is unexpected now. `is_up` says that the server has announced `up` so far.
+    pub(super) fn next(
+        self,
+        now: Instant,
+        others: OtherAnswers,
+        is_up: bool,
+        time_to_fall: Duration,
+    ) -> Self {
+        match (others, self) {
+            (OtherAnswers::NoBetter, _) | (OtherAnswers::Undecided, Self::Shared) => Self::Shared,
+            (OtherAnswers::Better, Self::Shared) => Self::Ending(now + time_to_fall),
+            (_, Self::Ending(until)) if now < until => self,
+            (OtherAnswers::Undecided, _) if is_up => Self::Waiting,
+            _ => Self::None,
+        }
+    }
+
+    pub(super) fn deadline(self) -> Option<Instant> {
+        if let Self::Ending(until) = self { Some(until) } else { None }
+    }
+}
