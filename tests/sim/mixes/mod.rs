@@ -232,7 +232,7 @@ fn a_shared_outage_alone_costs_almost_nothing_afterwards() {
 fn a_server_that_recovers_alone_is_relieved_at_once_and_costs_one_ttl() {
     const EXCESS_AFTERWARDS_MAX: f64 = 22.0;
 
-    let losses = sample(6).map(|seed| {
+    let losses = sample(36).map(|seed| {
         let mut world = at_rest(World::new(seed).nodes(4).with(|settings| {
             *settings = readme::settings(false);
             settings.hands_over = true;
