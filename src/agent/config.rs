@@ -2,7 +2,7 @@
 
 use core::net::IpAddr;
 
-use crate::agent::inputs::setup::Setup;
+use super::setup::Setup;
 use crate::history::Page;
 use crate::{check, delivery, membership, safety};
 

@@ -5,31 +5,46 @@
 
 use core::net::SocketAddr;
 
-use crate::agent::{Action, Agent};
-use crate::collections::queue;
+use super::{Action, Agent, roles};
 use crate::text::escape_controls;
 use crate::time::{Instant, earliest};
 
 impl Agent {
     /// Writes the next gossip packet into `buf`, and returns where to send it.
     pub fn poll_transmit(&mut self, now: Instant, buf: &mut Vec<u8>) -> Option<SocketAddr> {
-        self.membership.poll_transmit(now, buf)
+        self.facts.membership.poll_transmit(now, buf)
     }
 
     /// Returns the next task for the driver. The agent's own actions come before those of the membership layer.
     pub fn poll_action(&mut self) -> Option<Action> {
-        let mut action = queue::pop(&mut self.actions);
+        let mut action = self.outbox.pop();
         if let Some(Action::Reply { line, .. }) = &mut action {
             // A reply may quote other nodes' text, which must not control the operator's terminal.
             escape_controls(line);
         }
-        action.or_else(|| self.membership.poll_action().map(Action::Membership))
+        action.or_else(|| self.facts.membership.poll_action().map(Action::Membership))
     }
 
     /// Returns the address of a local check. The driver should ask the kernel whether a socket listens there, and pass
     /// the answer to [`Agent::handle_listener`]. A driver that cannot ask the kernel need not call this.
     pub fn poll_listener(&self, now: Instant) -> Option<SocketAddr> {
         self.apps.iter().find_map(|own| own.checks.poll_listener(now))
+    }
+
+    /// Whether the driver should count the connections that wait at this machine's listening sockets, and call
+    /// [`Agent::handle_waiting_connections`]. A driver that cannot ask the kernel need not call this.
+    pub fn wants_waiting_connections(&self, now: Instant) -> bool {
+        self.apps.iter().any(|own| own.checks.wants_waiting_connections(now))
+    }
+
+    /// Whether [`Agent::handle_interfaces`] has anything to look for.
+    pub fn watches_interfaces(&self) -> bool {
+        self.facts.identity.watches_interfaces(&self.apps)
+    }
+
+    /// The input for a last `HistoryJob::Write` before the process ends. `None` if there is nothing to write.
+    pub fn last_history(&self, now: Instant) -> Option<String> {
+        self.history.last_input(now, &self.facts.identity.node, &self.apps)
     }
 
     /// When to call [`Agent::handle_timeout`]. The agent remembers the answer, to notice if the driver comes late.
@@ -42,17 +57,17 @@ impl Agent {
         let overdue_pass = if self.needs_pass { Some(self.lateness.last_input) } else { None };
         let pass = earliest([overdue_pass, self.next_pass()]);
         let deadline = earliest([
-            self.membership.next_deadline(),
+            self.facts.membership.next_deadline(),
             checks,
             pass.map(|at| at.max(self.paused_until)),
             // A pass starts the probes that are due. They go on during a rest.
-            self.rest.as_ref().and_then(|_| self.rules.probes.next_deadline()),
+            self.rest.as_ref().and_then(|_| self.facts.rules.probes.next_deadline()),
             self.shutdown.deadline(),
-            self.log_throttle.next_deadline(),
-            self.operator.pings.deadline(),
+            self.outbox.throttle.next_deadline(),
+            self.pings.deadline(),
             self.state_file.deadline(),
-            self.history_deadline(),
-            self.operator.overrides.deadline(),
+            self.history.deadline(self.facts.rules.has_settled),
+            self.overrides.deadline(),
         ]);
         self.lateness.deadline.set(deadline);
         deadline
@@ -72,30 +87,31 @@ impl Agent {
                 self.apps.iter().flat_map(|own| [own.site_version.deadline(), own.standing.next_deadline()]),
             ),
             self.hand_over.next_deadline(),
-            self.next_web_files_update(),
-            self.next_address_search(),
+            self.web_files.deadline(self.facts.rules.has_settled).map(|at| at.max(self.lateness.last_input)),
+            self.address_search.deadline(self.lateness.last_input, &self.facts),
             // The timers of the primaries and the standbys.
-            self.roles_deadline(),
+            self.standby_jobs.deadline(),
+            roles::deadline(&self.apps),
         ])
     }
 
     /// The earliest of the timers that can wait for the end of a rest, because they are about other members.
     pub(super) fn next_pass_for_others(&self) -> Option<Instant> {
         // The next pings of the suspects, for the deadtime rule.
-        let suspect_pings = self.membership.next_watch_round();
+        let suspect_pings = self.facts.membership.next_watch_round();
         earliest([
-            self.delivery.next_deadline(),
-            self.rules.next_deadline(),
+            self.facts.delivery.next_deadline(),
+            self.facts.rules.next_deadline(),
             // A decision lasts `until` a hold ends. `overall` is an app's decision for all its handlers together, and
             // `differing` has those of the handlers that deviate from it.
-            earliest(self.decisions.iter().flat_map(|app| &app.differing).map(|(_, job)| job.until)),
-            earliest(self.decisions.iter().map(|app| app.overall.until)),
+            earliest(self.facts.decisions.iter().flat_map(|app| &app.differing).map(|(_, job)| job.until)),
+            earliest(self.facts.decisions.iter().map(|app| app.overall.until)),
             suspect_pings,
             // When the next server is due back from its maintenance, which the history of uptime records.
             self.history.next_pass,
             // The alarm that the servers' configuration files differ.
             self.setup_alarm.next_deadline(),
-            self.minor_tags_due,
+            self.announcer.minor_due_at,
         ])
     }
 }

@@ -1,40 +1,46 @@
 //! Creates the agent, with or without the state that an earlier process has saved.
 //!
 //! The start has two steps. `assemble` builds the parts, including the saved state that the node's first tags must show.
-//! `start` restores the rest, and runs the first pass.
+//! `start` restores the rest, and runs the first pass. The driver then calls `handle_boot`, which finds out whether the machine has
+//! rebooted. If so, the apps start anew too: they get their `grace`, and their saved strain is dropped.
 
 use core::net::IpAddr;
 use core::time::Duration;
-use std::collections::VecDeque;
+use std::rc::Rc;
 
-use crate::agent::decisions::rule_state::NodeRules;
-use crate::agent::history::HistoryState;
-use crate::agent::inputs::admission::Admission;
-use crate::agent::inputs::attempts::Attempts;
-use crate::agent::inputs::changing_address::AddressSearch;
-use crate::agent::inputs::lateness::Lateness;
-use crate::agent::inputs::own_addresses::OwnAddresses;
-use crate::agent::inputs::own_app::OwnApp;
-use crate::agent::inputs::renewals::Renewals;
-use crate::agent::inputs::setup_alarm::SetupAlarm;
-use crate::agent::inputs::standby_jobs::StandbyJobs;
-use crate::agent::inputs::transitions::Transitions;
-use crate::agent::logging::event_text;
-use crate::agent::logging::events::{RecentEvents, WallClock};
-use crate::agent::logging::throttle::LogThrottle;
-use crate::agent::operator::Operator;
-use crate::agent::operator::keys::KeySource;
-use crate::agent::operator::overrides::Overrides;
-use crate::agent::operator::shutdown::Shutdown;
-use crate::agent::outputs::hand_over::HandOver;
-use crate::agent::outputs::state::{Saved, StateFile};
-use crate::agent::outputs::tags::{self, TagSource};
-use crate::agent::outputs::web_files::WebFiles;
-use crate::agent::{Agent, Config, Identity};
+use super::addresses::admission::Admission;
+use super::addresses::own::OwnAddresses;
+use super::addresses::search::AddressSearch;
+use super::attempts::Attempts;
+use super::commands::keys::KeySource;
+use super::commands::pings::OperatorPings;
+use super::commands::shutdown::Shutdown;
+use super::hand_over::HandOver;
+use super::hand_over::renewals::Renewals;
+use super::hand_over::web_files::WebFiles;
+use super::history::HistoryState;
+use super::lateness::Lateness;
+use super::logging::events::WallClock;
+use super::logging::transitions::Transitions;
+use super::logging::{Outbox, event_text};
+use super::node_rules::NodeRules;
+use super::overrides::Overrides;
+use super::own_app::OwnApp;
+use super::roles::jobs::StandbyJobs;
+use super::setup::alarm::SetupAlarm;
+use super::state::{Saved, StateFile};
+use super::tags::announce::Announcer;
+use super::tags::{self, TagSource};
+use super::{Agent, Config, Facts, Identity, Operator, old_copy};
+use crate::check::{AppState, Strain};
 use crate::delivery::{Delivery, MemberEvent};
-use crate::membership::Membership;
+use crate::limits::APPS_MAX;
+use crate::membership::{Membership, PacketLoss};
 use crate::rng::{Rng, Seed};
 use crate::safety;
+use crate::safety::role::Role;
+use crate::safety::standing::Damping;
+use crate::safety::versions::{LEARNING_TIME, SiteVersion, VersionState};
 use crate::time::{Date, Instant};
 
 impl Agent {
@@ -69,9 +75,10 @@ impl Agent {
 
         let mut agent = Self::assemble(config, seed, now, unix, saved.as_mut(), is_newcomer);
         agent.state_file = StateFile::new(now);
-        agent.wall.set(now, unix);
+        agent.facts.wall.set(now, unix);
+        agent.outbox.wall = agent.facts.wall;
         if is_foreign {
-            agent.emit(event_text::state_of_another_cluster(now));
+            agent.outbox.emit(event_text::state_of_another_cluster(now));
         }
         agent.start(now, saved)
     }
@@ -130,53 +137,54 @@ impl Agent {
         };
         // `meta` has the tags that fit into a gossip message. `long` is for those that members must fetch over TCP.
         let tags::Encoded { meta, long, .. } = source.collect().encode(0);
-        let operator = Operator { overrides, ..Operator::default() };
         let seed = Seed { rng: rng.next_u64(), nonce: seed.nonce };
         let mut membership = Membership::new(config.membership, &meta, seed, now);
         membership.set_meta(now, &meta, &long);
 
         Self {
-            membership,
-            identity,
+            facts: Facts {
+                identity,
+                membership,
+                rules,
+                delivery,
+                decisions: Vec::new(),
+                wall: WallClock::default(),
+            },
+            outbox: Outbox::default(),
             last_app_number: apps.len(),
             apps,
             removed_apps: Vec::new(),
-            delivery,
             attempts: Attempts::default(),
-            key_source,
-            decisions: Vec::new(),
-            rules,
             needs_pass: true,
+            paused_until: now,
             passes: 0,
             rest: None,
-            minor_tags_due: None,
-            paused_until: now,
-            announced_meta: meta,
-            transitions: Transitions::default(),
-            shutdown: Shutdown::NotRequested,
+            lateness: Lateness::default(),
+            announcer: Announcer { meta, ..Announcer::default() },
             state_file: StateFile::default(),
             history: HistoryState::new(config.status_page, now, unix),
             hand_over: HandOver::new(now),
-            setup_alarm: SetupAlarm::default(),
+            web_files: WebFiles::default(),
             renewals: Renewals::default(),
             standby_jobs: StandbyJobs::default(),
             address_search: AddressSearch::default(),
-            web_files: WebFiles::default(),
-            actions: VecDeque::new(),
-            events: RecentEvents::default(),
-            log_throttle: LogThrottle::default(),
-            operator,
+            transitions: Transitions::default(),
+            setup_alarm: SetupAlarm::default(),
+            key_source,
+            overrides,
+            out_since: Vec::new(),
+            pings: OperatorPings::default(),
+            operator: Operator::default(),
+            shutdown: Shutdown::NotRequested,
             rng,
-            started: now,
-            wall: WallClock::default(),
-            lateness: Lateness::default(),
         }
     }
 
     /// Logs the start, restores the rest of `saved` and runs the first pass.
     fn start(mut self, now: Instant, saved: Option<Saved>) -> Self {
-        let (handlers, keys) = (self.delivery.configs().count(), self.membership.keys().keys.len());
-        self.emit(event_text::started(now, &self.identity, self.apps.len(), handlers, keys));
+        let (handlers, keys) =
+            (self.facts.delivery.configs().count(), self.facts.membership.keys().keys.len());
+        self.outbox.emit(event_text::started(now, &self.facts.identity, self.apps.len(), handlers, keys));
 
         // Only a restart in place, in which picored executes itself again, saves `acts_since`. After any other start, the
         // server may have missed a release of its sites.
@@ -192,11 +200,11 @@ impl Agent {
         }
 
         // Tell the handlers that this node itself has joined.
-        let node = self.identity.node.clone();
-        self.delivery.handle_member(now, MemberEvent::Join, &node, self.membership.member(&node));
+        let node = self.facts.identity.node.clone();
+        self.facts.delivery.handle_member(now, MemberEvent::Join, &node, self.facts.membership.member(&node));
         // Drop the restored overrides of apps that this node no longer serves, and apply the others.
-        self.drop_orphaned_overrides(now);
-        self.apply_overrides(now);
+        self.with_overrides(now, |overrides| overrides.drop_orphaned_overrides(now));
+        self.with_overrides(now, |overrides| overrides.apply_overrides(now));
         self.after_input(now);
         self
     }
@@ -206,4 +214,109 @@ impl Agent {
 /// replaced one with its host name.
 fn has_had(saved: Option<&Saved>, addr: IpAddr) -> bool {
     saved.is_some_and(|saved| saved.changing_address.as_ref().is_none_or(|old| old.parse() == Ok(addr)))
+}
+
+impl Agent {
+    /// Restores the members and the check results. Must run before the first input.
+    fn restore(&mut self, now: Instant, saved: Saved) {
+        let date = self.facts.wall.date(now);
+        for own in &mut self.apps {
+            restore_app(now, own, &saved);
+        }
+        // The strains wait for `handle_boot`.
+        self.state_file.strains = saved.strains;
+        self.facts.identity.addresses = OwnAddresses::restore(&saved.own_addresses);
+        self.facts.membership.restore(now, date, saved.membership);
+        self.facts.membership.resume_packet_loss(PacketLoss::from_tag(saved.packet_loss.as_deref()));
+        self.state_file.boot = saved.boot;
+        self.facts.rules.acts_since = saved.acts_since.map(|unix| date.past(unix));
+        self.out_since = saved.out_since.into_iter().map(|(node, unix)| (node, date.past(unix))).collect();
+
+        // Restore the last known state of each instance, so that a change during the restart is logged as one. Those of
+        // the other members come from their saved tags.
+        for (app, state) in saved.check_results.iter().take(APPS_MAX) {
+            if let Some(state) = AppState::parse(state) {
+                let has_settled = false;
+                self.transitions.learn(&self.facts.identity.node, app, state, has_settled);
+            }
+        }
+        let others =
+            self.facts.membership.members().filter(|member| *member.name != *self.facts.identity.node);
+        let names: Vec<Rc<str>> = others.map(|member| member.name.clone()).collect();
+        for node in &names {
+            self.compare_app_tags(now, node);
+        }
+        self.transitions.mark_restored();
+        self.outbox.emit(event_text::restored(now, &saved.node, names.len()));
+    }
+
+    /// Takes a text that changes whenever the machine boots. Call it once, right after the start.
+    pub fn handle_boot(&mut self, now: Instant, boot: &str) {
+        self.before_input(now);
+        let before = core::mem::replace(&mut self.state_file.boot, boot.into());
+        let strains = core::mem::take(&mut self.state_file.strains);
+        let has_rebooted = !before.is_empty() && *before != *boot;
+        if has_rebooted {
+            for own in &mut self.apps {
+                own.checks.begin_grace(now);
+                own.role.handle_boot();
+            }
+            // The site may have changed while the server was off.
+            old_copy::note_absence(now, &mut self.apps);
+            self.history.has_rebooted = true;
+            // Whatever a handler has set up on this machine may be gone.
+            let is_alone = self.facts.membership.members().len() == 1;
+            self.facts.delivery.handle_reboot(is_alone);
+        } else {
+            self.resume_strains(now, &strains);
+        }
+        self.needs_pass = true;
+        self.after_input(now);
+    }
+
+    /// Restores the apps' saved strains. This is skipped after a reboot, which may repair an app, whereas a restart of
+    /// picored does not.
+    fn resume_strains(&mut self, now: Instant, strains: &[(Box<str>, Box<str>)]) {
+        for own in &mut self.apps {
+            if let Some(strain) = entry_of(strains, own.name()).and_then(|strain| Strain::parse(strain)) {
+                own.checks.resume(now, strain);
+                // The server was kept in DNS despite its failed checks. It stays in for the time that its checks need
+                // to forget failures.
+                if strain == Strain::Kept {
+                    own.standing.despite_failures = Damping::resumed(now + own.checks.config().calm_time());
+                }
+            }
+        }
+    }
+}
+
+/// Restores what the file has about one of this node's apps, apart from its strain.
+fn restore_app(now: Instant, own: &mut OwnApp, saved: &Saved) {
+    if saved.has_started(own.name()) {
+        own.checks.end_grace(now);
+    }
+
+    let app = own.name();
+    // `Saved` explains these values.
+    let last_failure = entry_of(&saved.last_failures, app).copied();
+    let term = entry_of(&saved.terms, app).copied();
+    let role = entry_of(&saved.roles, app).cloned();
+    let copy = entry_of(&saved.copies, app);
+    let lead = entry_of(&saved.leads, app).copied();
+
+    own.last_failure.0 = last_failure.and_then(|number| number.try_into().ok());
+    *own.role = Role::restore(term, role);
+    if let Some(copy) = copy {
+        own.site_version = SiteVersion::restore(copy);
+        own.site_version.known_lead = lead;
+        // The server was serving despite its old copy. It goes on doing so while it learns how the others are.
+        if own.site_version.state == VersionState::StandsIn {
+            own.standing.despite_copy = Damping::resumed(now + LEARNING_TIME);
+        }
+    }
+}
+
+/// The value for `app` in one of the state file's lists.
+fn entry_of<'a, T>(list: &'a [(impl AsRef<str>, T)], app: &str) -> Option<&'a T> {
+    list.iter().find(|(name, _)| name.as_ref() == app).map(|(_, value)| value)
 }

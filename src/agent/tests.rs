@@ -16,16 +16,13 @@ use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
 use super::*;
-use crate::check::AppState;
-use crate::check::CheckConfig;
 use crate::check::attempt::{Exit, Outcome, Target};
-use crate::delivery::{EventKind, Mode, Place};
-use crate::delivery::{Run, RunId, Signal};
-use crate::membership::{QueryId, SendError, StreamEvent, StreamId};
+use crate::check::{self, AppState, CheckConfig};
+use crate::delivery::{self, EventKind, Mode, Place, Run, RunId, Signal};
+use crate::membership::{self, QueryId, SendError, StreamEvent, StreamId};
 use crate::rng::Seed;
-use crate::safety::{AllDown, AppPolicy, MinUp};
+use crate::safety::{self, AllDown, AppPolicy, MinUp};
 use crate::wire::crypt::KeyRing;
-use crate::{check, delivery, membership, safety};
 
 fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -104,7 +101,7 @@ fn config(handlers: Vec<delivery::Config>) -> Config {
             all_down: AllDown::Keep,
             verify: None,
             outside: None,
-            backup: None,
+            publish_limit: None,
             hold_up: secs(15),
         },
         publish: Vec::new(),
@@ -320,7 +317,7 @@ fn a_serf_handler_does_not_delay_the_leave_message() {
     let mut world = World::new(vec![delivery::Config { timeout: secs(300), ..script() }]);
     world.runs_hang = true;
     world.run_for(secs(30));
-    assert!(world.agent.delivery.is_running());
+    assert!(world.agent.facts.delivery.is_running());
     world.ask(r#"{"cmd":"leave"}"#);
     world.run_for(secs(1));
     assert!(matches!(world.agent.shutdown, Shutdown::Withdrawing { .. }), "own apps are withdrawn first");
@@ -374,7 +371,7 @@ fn serf_handlers_see_the_local_start_and_tag_changes() {
     let mut world = World::new(vec![script()]);
     world.run_for(secs(30));
     let version = VERSION;
-    let start = world.agent.identity.start;
+    let start = world.agent.facts.identity.start;
     let line =
         |app| format!("fra1\t192.0.2.1\t\ta.web={app},cluster=tny,dc=fra,t.start={start:x},v={version}\n");
     // The check result arrived in the same batch.
@@ -415,7 +412,7 @@ fn calls_that_wait_behind_one_that_hangs_do_not_hold_up_the_end() {
     });
     world.ask(r#"{"cmd":"leave"}"#);
     world.run_for(secs(100));
-    assert!(world.agent.delivery.is_running() && serf_runs(&world).is_empty());
+    assert!(world.agent.facts.delivery.is_running() && serf_runs(&world).is_empty());
     assert!(world.agent.next_deadline().is_none_or(|at| at > world.now), "it would spin");
     world.agent.handle_exit(world.now, id.expect("it ran"), Exit::Signal(9), b"");
     world.drain();

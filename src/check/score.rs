@@ -4,8 +4,8 @@
 //! The [`Trouble`] is the record of these failures, and is forgotten after [`calm_time`]. Apart from that, an app *still
 //! answers* while its last right answer, even a late one, is recent. After that it counts as broken rather than busy.
 //!
-//! The trouble has *points*, which rise with each new series of failures and fall with each pass. At [`FLAKY_POINTS`],
-//! the check is *flaky*: it fails too large a share of its runs.
+//! The trouble has *points*, which rise with each new series of failures and fall with each pass. At [`FLAKY_POINTS`], the
+//! check is flaky: it fails too large a share of its runs.
 
 use core::time::Duration;
 

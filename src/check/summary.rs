@@ -1,7 +1,6 @@
 //! Puts what an app's checks have found into words.
 //!
-//! The text describes the worst check, by the order of `rank`. *Trouble* is a check's record of recent failures, which
-//! need not have come in a row. A check is *untried* while this machine lacks the resources to start it.
+//! The text describes the worst check, by the order of `rank`.
 
 use core::time::Duration;
 

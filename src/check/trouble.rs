@@ -1,10 +1,10 @@
 //! One check's record of recent failures, its *trouble*. A single failure opens the record, and its [`TroubleLevel`] says
 //! how bad the failures are. The check's `Score` owns it, and drops it after a calm time.
 //!
-//! A *burst* is a failure after a pass, together with the failures that directly follow it. Each burst adds 20
-//! *points*, and each pass takes off one. So the points grow if more than about one run in twenty begins a burst. For
-//! example, a check that fails every fifth run gains 16 points each time, and is *flaky* once it has 100. (The method
-//! is the cumulative sum of Page, 1954.)
+//! A *burst* is a failure after a pass, together with the failures that directly follow it. Each burst adds 20 points, and
+//! each pass takes off one. So the points grow if more than about one run in twenty begins a burst. For example, a check
+//! that fails every fifth run gains 16 points each time, and is flaky once it has 100. (The method is the cumulative sum of
+//! Page, 1954.)
 
 use core::fmt;
 use core::time::Duration;

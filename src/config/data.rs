@@ -3,7 +3,7 @@
 //! It names data that a standby copies from the primary: a folder or a database. With `age:`, the operator does the
 //! copying, and picored only asks a program how old the copy is. With `except:`, it names what is left out of the others.
 
-use crate::safety::ranking::backup::AGE_PREFIX;
+use crate::safety::ranking::publish_limit::AGE_PREFIX;
 
 /// The error for an entry that has none of the valid forms.
 pub const FORMS: &str = "must be a folder such as \"/srv/uploads\", or like \"sqlite:/srv/site.db\", \"mariadb:NAME\", \

@@ -7,7 +7,7 @@
 use core::cmp::Reverse;
 
 use crate::agent;
-use crate::agent::outputs::tags::{Node, longest};
+use crate::agent::tags::{Node, longest};
 use crate::limits::{INSTANCES_MAX, LONG_TAGS_COUNT_MAX, LONG_TAGS_MAX, LONG_TAGS_NODES_MAX, META_MAX};
 use crate::tags::{Announcement, Entry, size, size_of};
 use crate::text::{cut, printable};

@@ -10,7 +10,7 @@ use crate::check::attempt::{Body, ExecTarget, Extras, HttpTarget, Target, Tls};
 use crate::encoding::packed::packed;
 use crate::history::Page;
 use crate::safety::outside::Outside;
-use crate::safety::ranking::backup::Backup;
+use crate::safety::ranking::publish_limit::PublishLimit;
 use crate::{agent, check, delivery, membership, safety};
 
 packed! {
@@ -52,12 +52,12 @@ packed! {
         quorum, witness, witness_min, half_delay, pair_deadtime, has_nodes, minority_delay, on_no_quorum,
         node_down_after, deadtime, settle, max_remove, retired, without, is_pool,
     }
-    struct safety::AppPolicy { min_up, all_down, verify, hold_up, outside, backup }
+    struct safety::AppPolicy { min_up, all_down, verify, hold_up, outside, publish_limit }
     enum safety::MinUp { Count(count), Percent(percent) }
     enum safety::AllDown { Best, Keep, All, Empty, Fallback(addrs) }
     enum safety::Verify { Tcp { port }, Http { port, host, path, status, body, extras, tls } }
     struct Outside { interval, removes, is_auto }
-    struct Backup { publish_max, prefer, standby, copy, copy_retention, role_command }
+    struct PublishLimit { publish_max, prefer, standby, copy, copy_retention, role_command }
 
     struct delivery::Config {
         name, run, mode, apps, place, events, member_events, timeout, debounce, removal_debounce, min_interval,

@@ -93,7 +93,7 @@ struct Scene {
     silent: Vec<u8>,
     held: Vec<u8>,
     /// The servers outside the goal are healthy, so no frequent resyncs follow their removal.
-    has_backups: bool,
+    has_spares: bool,
     verified: Vec<Verified>,
     actions: Vec<Action>,
 }
@@ -126,7 +126,7 @@ impl Scene {
             left: vec![],
             silent: vec![],
             held: vec![],
-            has_backups: false,
+            has_spares: false,
             verified: vec![],
             actions: Vec::new(),
         }
@@ -170,7 +170,7 @@ impl Scene {
         let state = |n: u8| match self.goal.iter().flatten().any(|&g| g == n) || self.failed.contains(&n) {
             _ if self.silent.contains(&n) => AppState::Unknown,
             true => AppState::Up,
-            false if self.has_backups => AppState::Up,
+            false if self.has_spares => AppState::Up,
             false => AppState::Down,
         };
         let instance = |n: u8| {

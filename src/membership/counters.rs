@@ -5,7 +5,7 @@ use core::fmt;
 use crate::limits;
 use crate::wire;
 
-/// The counters of gossip traffic that `status -v` shows. A *stream* is a TCP connection.
+/// The counters of gossip traffic that `status -v` shows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     pub packets_in: u64,

@@ -1,4 +1,4 @@
-//! The queue of *broadcasts*, the messages that this node spreads by gossip.
+//! The queue of broadcasts, the messages that this node spreads by gossip.
 //!
 //! Each message is added to a limited number of outgoing packets and is then dropped, as in SWIM and in memberlist's
 //! `TransmitLimitedQueue`. A message has a *subject*, such as a member's name, and replaces any older message with the

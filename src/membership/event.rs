@@ -1,8 +1,6 @@
 //! The values that membership exchanges with its caller: events, actions and their results.
 //!
-//! A *push/pull* is an exchange of member lists (*tables*) over TCP. A member *refutes* a suspicion by announcing that it
-//! is alive, with a higher *incarnation* number. A *relay* is a member that pings another one for us. *Records* say what a
-//! node's jobs have published. A *stream* is a TCP connection to another member.
+//! *Records* say what a node's jobs have published.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -34,9 +32,9 @@ pub enum Event {
     Conflict { node: Rc<str>, addr: SocketAddr },
     /// A member of another cluster was refused.
     ForeignCluster { node: Rc<str>, cluster: Box<str>, addr: SocketAddr },
-    /// A member's tags must be read again, although it has announced nothing. Either its *long tags* have changed,
-    /// which are too large for gossip and are fetched over TCP, or a peer has supplied newer tags of a failed member.
-    /// Serf has no such event.
+    /// A member's tags must be read again, although it has announced nothing. Either its long tags have changed, which are
+    /// too large for gossip and are fetched over TCP, or a peer has supplied newer tags of a failed member. Serf has no
+    /// such event.
     LastTags { node: Rc<str> },
     /// A push/pull listed an unknown failed member, which is now in the table.
     FoundFailed { node: Rc<str> },

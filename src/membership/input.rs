@@ -49,8 +49,8 @@ impl Membership {
             Message::Suspect(claim) => self.handle_suspect(now, &claim),
             Message::Dead(claim) => self.handle_dead(now, &claim),
             Message::Alive(alive) => {
-                // A member that has stopped answering may deny that with an alive message (a *refutation*). If the
-                // message comes from an unknown address, it is put aside until the member answers a ping.
+                // A member that has stopped answering may deny that with an alive message (a refutation). If the message
+                // comes from an unknown address, it is put aside until the member answers a ping.
                 let is_deferred = self.defer_refutation(now, &alive, from);
                 if !is_deferred {
                     self.handle_alive(now, &alive, None);
@@ -87,7 +87,7 @@ impl Membership {
         if let Some(probe) = &mut self.prober.probe {
             probe.note_send_error(to);
         }
-        // An *enquiry* is an extra ping that settles a doubt about a member. One that was not sent proves nothing.
+        // An enquiry is an extra ping that settles a doubt about a member. One that was not sent proves nothing.
         self.enquiries.retain(|enquiry| enquiry.addr != to);
         self.operator_ping_not_sent(to, error);
         self.finish_input(now);

@@ -1,4 +1,4 @@
-//! Serf's announcement that a member joins or leaves on purpose, which is called an *intent*.
+//! Serf's announcement that a member joins or leaves on purpose, which is called an intent.
 
 /// One announcement that a member joins or leaves.
 #[derive(Clone, Copy)]

@@ -2,9 +2,6 @@
 //!
 //! A lossy link does not show which end is at fault. So each node judges only itself, by whether most of its links are
 //! lossy, and announces that in the tag `t.loss`. The others then leave their links to it out of their own judgement.
-//!
-//! A *link* is the path to one member. A *gap* is a run of pings on it that got no direct ack. A *detour* is an answer that
-//! came only through another member or by TCP, which proves that the member was running and a packet was dropped.
 
 use super::link::{Losses, ProbeReply};
 use super::{Event, Member, Membership, PacketLoss};

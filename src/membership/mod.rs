@@ -6,16 +6,27 @@
 //!
 //! - `input`: dispatches packets and timeouts
 //! - `rules/`, `forgetting`: how messages change the member table, and when members are removed from it
-//! - `probe/`, `enquiry/`, `watch`: failure detection, pings that settle a doubt, and extra pings of suspects
+//! - `probe/`, `enquiry`, `watch`: failure detection, pings that settle a doubt, and extra pings of suspects
 //! - `loss`: blocked UDP and packet loss, as the probes show them
-//! - `inbound`, `refutation_source`: nodes that send, but no longer answer at their address
+//! - `inbound`: nodes that send, but no longer answer at their address
 //! - `join/`, `sync/`: finding the cluster, and exchanging member lists
 //! - `serf/`: joining and leaving on purpose; events, queries and key changes
-//! - `operator/`: `picored ping` and `picored join`
-//! - `transmit`, `gossip`, `streams/`: UDP and TCP
-//! - `saved/`: the state file
+//! - `operator`: `picored ping` and `picored join`
+//! - `transmit`, `streams/`: UDP and TCP
+//! - `saved`: the state file
 //!
-//! The other files have plain data types that do not depend on [`Membership`].
+//! The other files have plain data types that do not depend on [`Membership`]. All use the words of memberlist and Serf:
+//!
+//! | Term | Meaning |
+//! | --- | --- |
+//! | table | A node's member list. In a *push/pull*, two nodes exchange theirs over a *stream*, a TCP connection. |
+//! | incarnation | The counter that orders the messages about a member. Only that member raises it. |
+//! | alive message | Announces a member with its address and tags. With a higher incarnation it *refutes* a suspicion. |
+//! | metadata | Up to 512 bytes of encoded tags, which gossip carries. A member with more has *long tags*, which travel over TCP. |
+//! | broadcast | A message that this node spreads by gossip. |
+//! | relay | A member that pings another one for us. If it gets no ack either, it replies with a *nack*. |
+//! | intent | Serf's announcement that a member joins or leaves on purpose. |
+//! | Lamport time | `ltime`, by which Serf orders its messages: a counter that each node keeps above every value that it has seen. |
 
 mod absence;
 mod awareness;
@@ -25,7 +36,6 @@ mod dissemination;
 mod enquiry;
 mod event;
 mod forgetting;
-mod gossip;
 mod inbound;
 mod input;
 mod intent;
@@ -34,7 +44,6 @@ mod link;
 mod long_tags;
 mod loss;
 mod member;
-mod member_tags;
 mod nonces;
 mod operator;
 mod own_name;
@@ -42,8 +51,6 @@ mod packet_loss;
 mod previous_owner;
 mod probe;
 mod rate_limit;
-mod refutation_source;
-mod retention;
 mod rules;
 mod saved;
 mod serf;
@@ -51,8 +58,6 @@ mod streams;
 mod suspicion;
 mod sync;
 mod table;
-#[cfg(test)]
-mod tests;
 mod transmit;
 mod versions;
 mod watch;
@@ -67,6 +72,8 @@ use crate::limits;
 use crate::rng::{Rng, Seed};
 use crate::time::Instant;
 use crate::wire::packet::Envelope;
+use table::MemberTable;
+
 pub use absence::{Absences, SILENCE_LONG};
 pub use config::{Changeable, Cidr, Config, Target, Timing};
 pub use counters::{Counters, Refusal};
@@ -82,7 +89,6 @@ pub use member::{Member, State};
 pub use packet_loss::PacketLoss;
 pub use probe::Evidence;
 pub use saved::{Listed, Saved, Saving, stamp};
-use table::MemberTable;
 pub use watch::Watch;
 
 /// The state machine. After each input, drain `poll_transmit`, `poll_action` and `poll_event`.
@@ -93,7 +99,7 @@ pub struct Membership {
     rng: Rng,
     table: MemberTable,
     /// The departed members that must stay in the table, and those that were removed from it recently.
-    retention: retention::Retention,
+    retention: forgetting::Retention,
     /// The age of the state file that this process started with, if it is recent.
     file: Option<saved::RestoredFile>,
 
@@ -138,8 +144,8 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// Creates a cluster of one, with `meta` as this node's *metadata*, the encoded tags that gossip carries. The first
-    /// join is due at once.
+    /// Creates a cluster of one, with `meta` as this node's metadata, the encoded tags that gossip carries. The first join
+    /// is due at once.
     pub fn new(config: Config, meta: &[u8], seed: Seed, now: Instant) -> Self {
         let mut rng = Rng::new(seed.rng);
         let envelope = Envelope {
@@ -151,7 +157,7 @@ impl Membership {
         let mut membership = Self {
             envelope: Rc::new(envelope),
             table: MemberTable::default(),
-            retention: retention::Retention::default(),
+            retention: forgetting::Retention::default(),
             file: None,
             prober: probe::Prober::new(now, config.timing.probe_interval, &mut rng),
             loss: loss::LossDetector::default(),
@@ -194,8 +200,7 @@ impl Membership {
             let me = self.me_mut();
             me.set_tags(now, meta, long);
             if !unchanged {
-                // Peers accept new tags only with a higher *incarnation*, the counter that orders the messages about a
-                // member.
+                // Peers accept new tags only with a higher incarnation.
                 me.incarnation = me.incarnation.saturating_add(1);
                 self.broadcast_own_alive();
             }
@@ -297,3 +302,6 @@ impl Membership {
         self.config.allow.is_empty() || self.config.allow.iter().any(|network| network.contains(ip))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,6 +1,6 @@
 //! Detects that the cluster knows another server under this node's name, as after a server was cloned.
 //!
-//! Both servers see alive messages that *claim* their name for the other's address. The members ping only the one that they
+//! Both servers see alive messages that claim their name for the other's address. The members ping only the one that they
 //! know by that name. So a server that sees such a claim and gets no pings is the one that the cluster ignores.
 
 use core::net::SocketAddr;

@@ -1,5 +1,5 @@
 //! Whether a server has heavy packet loss. Each node judges only itself, in `loss.rs`, and announces the result in its tag
-//! `t.loss`. A *link* is the path from it to one other member.
+//! `t.loss`.
 
 use std::rc::Rc;
 

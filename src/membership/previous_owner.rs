@@ -1,8 +1,7 @@
 //! Remembers the server that had a member's name before another address took it over.
 //!
-//! Suppose that par1 dies, and a new server takes its name. Gossip that par1 is dead may still arrive, and must not
-//! remove the new server. The *incarnation* in the message, the counter that orders the messages about a member, hints at
-//! which is meant.
+//! Suppose that par1 dies, and a new server takes its name. Gossip that par1 is dead may still arrive, and must not remove
+//! the new server. The incarnation in the message hints at which is meant.
 
 use core::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The time that a suspect has to *refute*, which is to announce that it is alive, before it is declared failed.
+//! The time that a suspect has to refute, which is to announce that it is alive, before it is declared failed.
 //!
 //! The time begins at a maximum, and shrinks as other members confirm the suspicion (a rule from Lifeguard, an
 //! extension of the gossip protocol). An *accuser* is a member that has raised or confirmed the suspicion. `mult` is

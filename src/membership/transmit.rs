@@ -1,20 +1,19 @@
 //! Outgoing datagrams. They are queued as small values, and encoded only when the driver polls.
 //!
-//! The room that is left in a packet is then filled with *broadcasts*, the messages that wait to be gossiped. A *relay*
-//! is a member that pings another one for us. A member *refutes* a suspect or dead message about itself by raising its
-//! *incarnation*, the counter that orders the messages about it.
+//! The room that is left in a packet is then filled with broadcasts.
 
 use core::net::SocketAddr;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use super::dissemination::Broadcasts;
+use super::dissemination::{Broadcasts, retransmit_limit};
 use super::nonces::Nonces;
 use super::wire_addr::WireAddr;
 use super::{Config, Membership, Refusal};
 use crate::limits;
 use crate::time::Instant;
 use crate::wire::packet::Builder;
+use crate::wire::stream::WireState;
 use crate::wire::{Ack, Claim, IndirectPing, Message, Ping, Source};
 
 /// The smallest packet that is worth compressing. A bare ping or ack is smaller and never shrinks.
@@ -176,4 +175,60 @@ impl Membership {
 /// Returns this node's source fields for a ping.
 pub(super) fn ping_source<'a>(config: &'a Config, addr: &'a WireAddr) -> Source<'a> {
     Source { addr: addr.bytes(), port: config.advertise.port(), node: &config.node }
+}
+
+/// Spreads the news that waits in the gossip queues.
+///
+/// Broadcasts are *piggybacked*: they are added to the packets that go out anyway. While any are waiting, this
+/// node also sends a packet to a few random members in each `gossip_interval`.
+impl Membership {
+    /// Sets the time of the next gossip. There is none unless broadcasts are waiting and a peer is running, so that an
+    /// idle node does not wake up for it.
+    pub(super) fn arm_gossip(&mut self, now: Instant) {
+        if !self.has_news() {
+            self.outbox.next_gossip = None;
+        } else if self.outbox.next_gossip.is_none() && self.has_running_peers() {
+            let due = self.outbox.last_gossip + self.config.timing.gossip_interval;
+            self.outbox.next_gossip = Some(due.max(now));
+        }
+    }
+
+    /// Sends broadcasts to a few random members. Those may include members that failed recently, which gives them the
+    /// chance to deny it.
+    pub(super) fn gossip(&mut self, now: Instant) {
+        self.outbox.last_gossip = now;
+        let dead_time = self.config.timing.gossip_to_the_dead;
+        let me = &self.config.node;
+        let targets = self.table.pick(&mut self.rng, self.config.timing.gossip_nodes, &|m| {
+            let has_said_goodbye = m.wire_state() == WireState::Left;
+            // `is_current` means that the member is running, or has been gone for at most `dead_time`.
+            m.name != *me && !has_said_goodbye && m.is_current(now, dead_time)
+        });
+        let targets: Vec<SocketAddr> = targets.iter().map(|m| m.addr).collect();
+        for to in targets {
+            self.send(to, Outgoing::Gossip);
+        }
+    }
+
+    /// Fills the rest of the packet that is being built with broadcasts. News about members comes first, then Serf's
+    /// announcements of joins and leaves, and then Serf's queries and events.
+    pub(super) fn piggyback(&mut self, now: Instant) {
+        // How often each broadcast is sent before it is dropped.
+        let limit = retransmit_limit(self.config.timing.retransmit_mult, self.estimated_members(now));
+        let (builder, envelope) = (&mut self.outbox.builder, &self.envelope);
+        // The envelope is the label and the encryption, which take room in the packet too.
+        let room = builder.room(envelope);
+        let mut put = |bytes: &[u8]| {
+            builder.push(bytes);
+            builder.room(envelope)
+        };
+        let room = self.outbox.broadcasts.take(limit, room, &mut put);
+        let room = self.serf.broadcasts.take(limit, room, &mut put);
+        self.queries.take(limit, room, &mut put);
+    }
+
+    /// Whether any broadcast is waiting.
+    pub(super) fn has_news(&self) -> bool {
+        !self.outbox.broadcasts.is_empty() || !self.serf.broadcasts.is_empty() || !self.queries.is_empty()
+    }
 }

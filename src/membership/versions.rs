@@ -1,8 +1,8 @@
 //! Version vectors, and the check that the members of two member lists can form one cluster.
 //!
 //! Each member announces a *version vector* (`vsn`) of six bytes. The first three are the lowest and the highest version of
-//! memberlist's protocol that it understands, and the version that it speaks. The last three say the same for the
-//! *delegate*, the application on top of memberlist, such as Serf.
+//! memberlist's protocol that it understands, and the version that it speaks. The last three say the same for the delegate,
+//! the application on top of memberlist, such as Serf.
 
 /// Whether a node with the vector `own` understands the two versions that a member with the vector `vsn` speaks.
 pub fn speaks(vsn: &[u8; 6], own: &[u8; 6]) -> bool {

@@ -1,8 +1,8 @@
-//! Pings chosen suspects every second, directly and through relays, for the deadtime rule in `safety`. These pings
-//! affect neither the suspicion nor the health score. The pings of one suspect are called a *watch*.
+//! Pings chosen suspects every second, directly and through relays, for the deadtime rule in `safety`. These pings affect
+//! neither the suspicion nor the health score.
 //!
-//! A *relay* is another member that is asked to ping the suspect. If it gets no ack either, it reports that with a *nack*.
-//! The deadtime rule takes a server out of DNS early if the pings stay unanswered and enough relays send nacks.
+//! A relay is another member that is asked to ping the suspect. If it gets no ack either, it reports that with a nack. The
+//! deadtime rule takes a server out of DNS early if the pings stay unanswered and enough relays send nacks.
 
 use core::time::Duration;
 use std::rc::Rc;

@@ -12,7 +12,6 @@
 pub mod addresses;
 pub mod changing_address;
 mod config;
-pub mod copies;
 pub mod deadtime;
 pub mod fence;
 pub mod hand_over;
@@ -29,6 +28,7 @@ pub mod settle;
 pub mod standing;
 pub mod stranger;
 pub mod verify;
+pub mod versions;
 pub mod voters;
 
 use core::net::IpAddr;
@@ -39,7 +39,7 @@ use crate::time::Instant;
 pub use addresses::{Address, Addresses};
 pub use config::{Config, OnNoQuorum, Waiver};
 pub use public_endpoint::Verify;
-use ranking::backup::{AGE_PREFIX, Copying};
+use ranking::publish_limit::{AGE_PREFIX, Copying};
 pub use reason::Reason;
 pub use reason_text::advise;
 pub use voters::Saved;
@@ -58,39 +58,41 @@ pub struct AppPolicy {
     /// The settings of the outside rule, by which observers probe each server's public endpoint. It needs `verify`.
     /// `None` turns the rule off.
     pub outside: Option<outside::Outside>,
-    /// The settings of the backup rule, which publishes at most `publish_max` servers and keeps the rest as *backups*.
-    /// With `None`, there is no such limit.
-    pub backup: Option<Box<ranking::backup::Backup>>,
+    /// The settings of the rule of `publish_max`, which publishes at most `publish_max` servers and keeps the rest as spares. With
+    /// `None`, there is no such limit.
+    pub publish_limit: Option<Box<ranking::publish_limit::PublishLimit>>,
 }
 
 impl AppPolicy {
     /// Whether one server is published at a time.
     pub fn has_primary(&self) -> bool {
-        self.backup.as_ref().is_some_and(|backup| backup.publish_max == 1)
+        self.publish_limit.as_ref().is_some_and(|limit| limit.publish_max == 1)
     }
 
     /// The primary that the configuration names: the first entry of the setting `prefer`, if one server is published at
     /// a time.
     pub fn named_primary(&self) -> Option<&str> {
-        self.backup.as_ref()?.named_primary()
+        self.publish_limit.as_ref()?.named_primary()
     }
 
     pub fn has_read_only_standby(&self) -> bool {
-        self.backup.as_ref().is_some_and(|backup| backup.standby == ranking::backup::Standby::ReadOnly)
+        self.publish_limit
+            .as_ref()
+            .is_some_and(|limit| limit.standby == ranking::publish_limit::Standby::ReadOnly)
     }
 
     /// The entries of the `copy` setting, which lists the data that a standby copies from the primary.
     pub fn copied(&self) -> &[Box<str>] {
-        self.backup.as_ref().map_or(&[], |backup| &backup.copy)
+        self.publish_limit.as_ref().map_or(&[], |limit| &limit.copy)
     }
 
     /// How long a standby keeps the data that a newer copy has replaced.
     pub fn copy_retention(&self) -> Duration {
-        self.backup.as_ref().map_or(Duration::ZERO, |backup| backup.copy_retention)
+        self.publish_limit.as_ref().map_or(Duration::ZERO, |limit| limit.copy_retention)
     }
 
     pub fn role_command(&self) -> Option<&str> {
-        self.backup.as_ref()?.role_command.as_deref()
+        self.publish_limit.as_ref()?.role_command.as_deref()
     }
 
     /// Whether a standby needs a child process: to copy the data, to ask for its age, or to run the `role_command` of a promotion.
@@ -145,9 +147,9 @@ pub struct Decision {
     /// Addresses that stay as they are, published or not, and why.
     pub held: Vec<(Address, Reason)>,
     /// Addresses that only `publish_max` keeps out, the best first.
-    pub backups: Vec<(Address, Reason)>,
-    /// The nodes in `backups`, sorted by name.
-    pub backup_nodes: Box<[Rc<str>]>,
+    pub spares: Vec<(Address, Reason)>,
+    /// The nodes in `spares`, sorted by name.
+    pub spare_nodes: Box<[Rc<str>]>,
     /// The set without this node's addresses. It is set only if this node has lost the quorum, and `on_no_quorum:
     /// withdraw_self` lets it remove itself.
     pub withdrawal: Option<Addresses>,
@@ -162,8 +164,8 @@ impl Decision {
     }
 
     /// Whether only `publish_max` keeps `node` out of the desired set.
-    pub fn is_backup(&self, node: &str) -> bool {
-        self.backup_nodes.binary_search_by(|backup| (**backup).cmp(node)).is_ok()
+    pub fn is_spare(&self, node: &str) -> bool {
+        self.spare_nodes.binary_search_by(|spare| (**spare).cmp(node)).is_ok()
     }
 
     /// The value of `PICORED_GUARD`.

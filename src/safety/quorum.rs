@@ -4,7 +4,7 @@
 //! `minority_delay`, if that is set. Then enough *witnesses* must answer: endpoints that show that this node is not cut
 //! off. A half also needs the missing nodes to have stopped serving.
 //!
-//! A pair has a shortcut. If the deadtime rule has found the other server, the *partner*, silent, this node acts without
+//! A pair has a shortcut. If the deadtime rule has found the other server, the partner, silent, this node acts without
 //! waiting for `half_delay`. If that rule's probes show that the partner still serves, this node does not act.
 
 use super::ranking::Probe;

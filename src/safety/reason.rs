@@ -80,9 +80,9 @@ pub enum Reason {
     Suspected { node: Rc<str> },
     /// The node has a private address and no `publish` setting, while others have public addresses.
     PrivateAddress { node: Rc<str> },
-    /// Backup: the servers in `first` fill `publish_max`. With `is_less_steady`, this one has failed more recently than
+    /// The servers in `first` fill `publish_max`. With `is_less_steady`, this one has failed more recently than
     /// those servers.
-    Backup { first: Rc<[Rc<str>]>, is_less_steady: bool },
+    Spare { first: Rc<[Rc<str>]>, is_less_steady: bool },
     /// Stranger: the server is published, but this node never saw it alive.
     Stranger { node: Rc<str> },
     /// The server counts as down, but stays published. The others are busy or fail some checks too, so they may share its

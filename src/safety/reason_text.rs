@@ -151,7 +151,7 @@ impl fmt::Display for Reason {
                 write!(f, "{node} has only a private address while others have public ones: not published")?;
                 advise(f, format_args!("set \"publish\" on {node}"))
             }
-            Self::Backup { first, is_less_steady } => {
+            Self::Spare { first, is_less_steady } => {
                 let verb = if first.len() == 1 { "comes" } else { "come" };
                 let why =
                     if *is_less_steady { "; this server has failed more recently, or is newer" } else { "" };

@@ -1,11 +1,11 @@
 //! Helpers for the tests of the safety rules, and tests of min_up.
 
-mod backup;
 mod decide;
 mod fence;
 mod instance;
 mod local;
 mod node_rules;
+mod publish_limit;
 mod ranking;
 mod site;
 mod standing;
@@ -95,7 +95,7 @@ fn policy(min_up: MinUp, all_down: AllDown) -> AppPolicy {
         all_down,
         verify: None,
         outside: None,
-        backup: None,
+        publish_limit: None,
         hold_up: core::time::Duration::ZERO,
     }
 }
@@ -314,14 +314,14 @@ fn the_last_ipv4_addresses_stay_beside_a_server_with_only_ipv6() {
     assert_eq!(keep([Maint, Down, Up], all), [2, 13]);
     assert_eq!(keep([Maint, Maint, Up], all), [13]);
 
-    let backup = Some(backup_of_one().into());
-    for policy in [policy(MinUp::Count(1), AllDown::Empty), AppPolicy { backup, ..keep_one() }] {
+    let publish_limit = Some(backup_of_one().into());
+    for policy in [policy(MinUp::Count(1), AllDown::Empty), AppPolicy { publish_limit, ..keep_one() }] {
         assert_eq!(with_an_ipv6_only_server([Down, Down, Up], &policy, all), [13], "{policy:?}");
     }
 }
 
-fn backup_of_one() -> crate::safety::ranking::backup::Backup {
-    crate::safety::ranking::backup::Backup::new(1, Vec::new())
+fn backup_of_one() -> crate::safety::ranking::publish_limit::PublishLimit {
+    crate::safety::ranking::publish_limit::PublishLimit::new(1, Vec::new())
 }
 
 #[test]

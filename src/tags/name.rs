@@ -40,7 +40,7 @@ pub enum Name<'a> {
     /// Which of this app's DNS names has no good certificate, and why.
     FailingName(&'a str),
     /// A number that orders the servers by their last failure of this app: the highest has failed last. It is used if
-    /// `publish_max` keeps some servers out of DNS as backups, to prefer the steadiest.
+    /// `publish_max` keeps some servers out of DNS as spares, to prefer the steadiest.
     LastFailure(&'a str),
     /// The node considers itself this app's primary. The value is its term.
     Writer(&'a str),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use picored::membership::State;
 use picored::rng::Rng;
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::node::{Health, Node};
@@ -225,7 +225,7 @@ fn start(cluster: &Splits, seed: u64) -> World {
     } else {
         world.settings = readme::settings(false);
     }
-    world.settings.backup = cluster.backups.then(|| Backup::new(1, vec!["n2".into()]));
+    world.settings.backup = cluster.backups.then(|| PublishLimit::new(1, vec!["n2".into()]));
 
     let mut world = at_rest(world);
     world.always("the name is never empty", |world| !world.records("web").is_empty());

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::tokens::{tokens, without_tests};
 
-const REPORTS: [&str; 4] = ["delivery/event/", "agent/operator/status/", "agent/history/", "agent/logging/"];
+const REPORTS: [&str; 4] = ["delivery/event/", "agent/status/", "agent/history/", "agent/logging/"];
 
 /// The shipped files in `src` that have this code, sorted.
 fn files_with(code: &str) -> Vec<String> {
@@ -51,5 +51,22 @@ fn one_file_reads_and_writes_the_tags_of_the_ranking() {
 fn no_server_is_changed_after_it_was_built() {
     for code in ["&mut Instance", "&mut [Instance]", "&mut Vec<Instance>", "instances.iter_mut"] {
         assert_eq!(files_with(code), [""; 0], "{code}");
+    }
+}
+
+#[test]
+fn only_the_wiring_has_methods_of_the_agent_and_asks_for_a_pass() {
+    let wiring =
+        ["handle", "members", "mod", "pacing", "pass", "poll", "reload", "requests", "start", "stopping"];
+    let wiring = wiring.map(|name| format!("agent/{name}.rs"));
+    assert_eq!(files_with("impl Agent {"), wiring);
+    assert!(files_with("self.needs_pass").iter().all(|file| wiring.contains(file)));
+    assert_eq!(files_with("&mut Agent").into_iter().find(|file| file.starts_with("agent/")), None);
+}
+
+#[test]
+fn no_safety_rule_changes_a_check() {
+    for code in ["&mut check::App", "&mut App"] {
+        assert_eq!(files_with(code).into_iter().find(|file| file.starts_with("safety/")), None, "{code}");
     }
 }

@@ -4,9 +4,9 @@
 //! if the other servers are overloaded. So the decision is fed back to the app as its `Situation`. If that changes the
 //! app's tags, the decision must be made again.
 
+use super::failures;
 use crate::agent::OwnApp;
-use crate::agent::inputs::evidence::Evidence;
-use crate::agent::inputs::failures;
+use crate::agent::probes::evidence::Evidence;
 use crate::delivery::AppDecision;
 use crate::safety::ranking::OutageSigns;
 use crate::safety::standing::Situation;

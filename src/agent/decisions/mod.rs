@@ -1,18 +1,12 @@
 //! Collects the input of the safety rules, calls them, and logs what they decide.
 
 pub mod choice;
-mod node_events;
-mod node_rules;
-mod quorum_input;
-pub mod ranking_input;
-mod rollout;
-pub mod rule_state;
+pub mod failures;
 pub mod sets;
-mod witness;
 
 use super::Identity;
-use super::inputs::evidence::Evidence;
-use super::operator::overrides::Overrides;
+use super::overrides::Overrides;
+use super::probes::evidence::Evidence;
 use crate::delivery::Delivery;
 
 /// Everything that the decisions of a pass may read, apart from each app's own state.

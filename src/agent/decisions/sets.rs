@@ -1,19 +1,24 @@
 //! The middle of a pass: asks the ranking which addresses of one app should be published.
 //!
-//! The *ranking* (`safety/ranking/`) is the set of rules that gives each instance its verdict and computes the desired set.
-//! `ranking_input.rs` collects what it reads. This file adds what delivery and the reports need besides, such as the
-//! servers to which this one could send its visitors, and returns all of it as an [`AppDecision`].
+//! It also adds what delivery and the reports need besides, such as the servers to which this one could send its visitors, and
+//! returns all of it as an [`AppDecision`].
 
 use std::rc::Rc;
 
 use super::Inputs;
-use super::ranking_input::{job_input, ranking};
 use crate::agent::OwnApp;
+use crate::agent::addresses::admission;
+use crate::agent::probes::evidence::Evidence;
+use crate::agent::setup::fingerprint;
 use crate::check::AppState;
-use crate::delivery::{AppDecision, Record};
+use crate::delivery::inputs::tag::jobs_of;
+use crate::delivery::{self, AppDecision, Delivery, Place, Record};
+use crate::membership::{Knowledge, Member};
 use crate::safety::fence;
-use crate::safety::ranking::Ranked;
 use crate::safety::ranking::tags::HeldOut;
+use crate::safety::ranking::{Job, Ranked, Ranking, Scope};
+use crate::tags::Name;
+use crate::time::Instant;
 
 impl Inputs<'_> {
     /// Decides for the app `own`. This also updates what the ranking remembers about the app's servers.
@@ -54,7 +59,7 @@ impl Inputs<'_> {
             cause: self.identity.cause(own, self.overrides).map(Into::into),
 
             // The app's settings.
-            has_backups: own.policy.backup.is_some(),
+            has_spares: own.policy.publish_limit.is_some(),
             spares: None,
             has_read_only_standby: own.policy.has_read_only_standby(),
             writes_until: own.data_copy.writes_until,
@@ -66,10 +71,10 @@ impl Inputs<'_> {
         };
 
         // Only a shared job tells every node which servers are in DNS.
-        if let Some(backup) = &own.policy.backup
+        if let Some(limit) = &own.policy.publish_limit
             && own.shared_record(self.delivery).is_some()
         {
-            decision.count_spares(backup.publish_max);
+            decision.count_spares(limit.publish_max);
         }
         decision
     }
@@ -128,4 +133,98 @@ impl Inputs<'_> {
 fn serving_ports(own: &OwnApp) -> Vec<u16> {
     let is_broken = own.findings().answers_wrongly && own.state() == AppState::Down;
     if is_broken { Vec::new() } else { fence::ports(own.checks.config(), &own.policy) }
+}
+
+// Collects what the ranking reads: the rules in `safety/ranking/` that choose an app's addresses for DNS. [`Ranking`]
+// explains each field. The pass and the command `why` both call this.
+
+/// The ranking's input for the app `own`, apart from its jobs.
+pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnApp) -> Ranking<'a> {
+    let Evidence { now, me, membership, rules } = evidence;
+    // What the app's shared job has published, if it has such a job.
+    let shared = own.shared_record(delivery);
+
+    // A new server counts as unreachable until an observer has reached it.
+    let mut unreachable = own.observer.unreachable(membership, me, own.name());
+    unreachable.extend(admission::newcomers(membership));
+
+    Ranking {
+        now,
+        me,
+        started: rules.started,
+        name: own.name(),
+        policy: &own.policy,
+        config: &rules.config,
+        membership,
+        voters: &rules.voters,
+        may_act: &rules.may_act,
+        may_withdraw: rules.may_withdraw,
+        has_majority: rules.votes.has_majority(),
+        // Set while `picored sync --force` is in effect for one of the jobs.
+        is_forced: delivery.jobs_of(own.name()).any(|(_, job)| job.is_forced(now)),
+        published: own.published(delivery),
+        shared_set: shared.map(Record::addresses),
+        doubtful: shared.map(|record| &record.doubtful[..]).unwrap_or_default(),
+        // The addresses that may be in DNS now.
+        incumbents: shared.and_then(Record::possibly_published),
+        // The desired set of the last pass in which this node could act.
+        last: own.last_desired.clone(),
+        unreachable,
+        probed: Box::new(move |instance| evidence.probed(own, instance)),
+        lacks_app: lacks_app,
+    }
+}
+
+/// What the ranking needs to know about one of the app's jobs.
+pub(super) fn job_input<'a>(now: Instant, config: &'a delivery::Config, job: &delivery::Job) -> Job<'a> {
+    Job {
+        handler: &config.name,
+        // `place` is the handler's setting `where`.
+        scope: match config.place {
+            Place::One | Place::OnePerSide => Scope::Shared,
+            Place::All => Scope::Local,
+            Place::SelfOnly => Scope::OwnAddresses,
+        },
+        published: job.record().published.clone(),
+        possibly_published: job.record().possibly_published(),
+        // These two are set while `picored sync` and `picored sync --force` are in effect.
+        is_manual: job.is_manual(now),
+        is_forced: job.is_forced(now),
+    }
+}
+
+/// Finds the members whose configuration file lacks an app. That happens while a new file is installed on one server
+/// after the other.
+impl Inputs<'_> {
+    /// Finds a running member whose configuration lacks the app although it should have it. There are two signs that it
+    /// should. One is the setting `nodes`, which means that all servers are to have the same file. The other is that
+    /// the member writes the app's DNS names with a handler of another name.
+    pub(super) fn member_with_other_file(&self, own: &OwnApp) -> Option<Rc<str>> {
+        let app = own.name();
+        // Only an app with a shared job is affected.
+        own.shared_record(self.delivery)?;
+
+        for member in self.evidence.membership.members() {
+            if !member.state.is_running() || member.name == self.identity.node || !lacks_app(member, app) {
+                continue;
+            }
+            let mut jobs = self.delivery.jobs_of(app);
+            if self.evidence.rules.config.has_nodes
+                || jobs.any(|(config, _)| fingerprint::has_names_of(member, config))
+            {
+                return Some(member.name.clone());
+            }
+        }
+        None
+    }
+}
+
+/// Whether the member is a picored that has neither the app nor a handler for it. A member that has only the handler,
+/// as with `"apps"` in `nodes`, knows the app and just does not serve it.
+pub(super) fn lacks_app(member: &Member, app: &str) -> bool {
+    // Only picored announces a version. If a member's tags are known only in part, a missing tag proves nothing.
+    !member.tags().has(Name::App(app))
+        && member.tags().has(Name::Version)
+        && member.knowledge() != Knowledge::Partial
+        && jobs_of(member).all(|(_, other)| other != app)
 }

@@ -1,9 +1,8 @@
 //! What the daemon keeps of one app's history of uptime, and which failed checks it counts as a partial failure.
 //!
-//! The history has a *row* for each of the app's servers, and one for the site. A row consists of *spans*: times in which
-//! the state stayed the same. The last one is still *open*. If the local app fails only some checks, a *sample* records the
-//! failed share of a part of its span. For example, a failed check between passing ones goes into a sample. Failed checks
-//! that take the app down do not, because the span of that outage covers them.
+//! If the local app fails only some checks, a sample records the failed share of a part of its span. For example, a failed
+//! check between passing ones goes into a sample. Failed checks that take the app down do not, because the span of that
+//! outage covers them.
 //!
 //! The checks keep a total of *failed time*, to which each failed check adds the time that it stands for.
 

@@ -1,18 +1,18 @@
-//! The rounds in which the servers exchange their history of uptime.
+//! The rounds in which the servers exchange their history, and the writes of its file.
 //!
-//! The history file has a *row* for each app on each server, made of *spans*: times with one state. In a *round*, this node
-//! sends one peer the hashes of its rows, and gets back the rows that differ. A child then adds those and this node's new
-//! spans to the file.
+//! In a round, this node sends one peer the hashes of its rows, and gets back the rows that differ. A child then adds those and
+//! this node's new spans to the file. The journal keeps the spans until the write has succeeded.
 //!
-//! A round also compares clocks (`clocks.rs`). *Cluster time* is the time that the servers have agreed on, and a peer's rows
-//! are used only if both sides have about the same.
+//! A round also compares clocks. *Machine time* is what a server's own clock says. *Process time* is the date of the daemon's
+//! start plus the time since then, so it never jumps. *Cluster time* is the time that the servers have agreed on, and a peer's
+//! rows are used only if both sides have about the same.
 
 use std::rc::Rc;
 
-use super::child_input;
-use super::peer_answer::PeerAnswer;
-use crate::agent::{Action, Agent, HistoryJob};
-use crate::history::clock;
+use super::{Historian, child_input};
+use crate::agent::logging::events::Event;
+use crate::agent::{Action, HistoryJob, LogEvent};
+use crate::history::clock::{self, ClockReading};
 use crate::membership::{Member, StreamId};
 use crate::tags::Name;
 use crate::time::Instant;
@@ -20,39 +20,33 @@ use crate::time::Instant;
 /// The start of a request. The hashes of the rows follow.
 const REQUEST: &str = "history ";
 
-impl Agent {
-    /// Asks the next peer for its rows if a round is due. Runs after every input.
-    pub(crate) fn begin_round_when_due(&mut self, now: Instant) {
-        if self.history_deadline().is_none_or(|due| due > now) {
-            return;
-        }
+impl Historian<'_> {
+    /// Begins a round. Returns the peer to ask for its rows and the request, unless there is no peer.
+    pub fn begin_round(&mut self, now: Instant) -> Option<(Rc<str>, String)> {
         self.history.schedule.begin_round();
-
         let peers = self.history_peers();
         if peers.is_empty() {
-            return self.history_received(now, None);
+            self.end_round(now, None);
+            return None;
         }
 
         // The peers are asked in rotation. `start` is random, so that the servers do not all begin with the same one.
-        let position = self.history.schedule.rounds_begun + usize::from(self.identity.start);
-        let request = [REQUEST, &self.history.hashes].concat();
-        self.membership.request_records(now, &peers[position % peers.len()], request.as_bytes());
-        // The request may have failed at once. Either way, `history_received` takes the result.
-        self.drain_membership(now);
+        let position = self.history.schedule.rounds_begun + usize::from(self.facts.identity.start);
+        Some((peers[position % peers.len()].clone(), [REQUEST, &self.history.hashes].concat()))
     }
 
     /// Ends a round, and writes the file if there is a reason to. `reply` has the peer's name and its answer. It is
     /// `None` if the peer has not answered, or if there is no peer.
-    pub(crate) fn history_received(&mut self, now: Instant, reply: Option<(Rc<str>, &[u8])>) {
+    pub fn end_round(&mut self, now: Instant, reply: Option<(Rc<str>, &[u8])>) {
         let reply = reply.and_then(|(peer, bytes)| Some((peer, PeerAnswer::parse(bytes)?)));
         let answer = reply.as_ref().map(|(_, answer)| *answer);
-        let members = self.membership.members().len();
+        let members = self.facts.membership.members().len();
         let peer_count = self.history_peers().len();
 
         // Agree on the time first. While too few peers have told theirs, ask the next one soon and write nothing.
         self.choose_clock(now, reply);
         if self.awaits_clock(peer_count) {
-            return self.history.schedule.plan_quick_round(now, members, &mut self.rng);
+            return self.history.schedule.plan_quick_round(now, members, self.rng);
         }
 
         // Use the peer's rows only if its cluster time is close to this node's.
@@ -64,54 +58,43 @@ impl Agent {
         // Write if the peer has sent rows, or if a write is due anyway. The end of a write plans the next round.
         let rows = usable.map_or("", |answer| answer.rows);
         if rows.is_empty() && !self.history.schedule.is_write_due(now) {
-            self.history.schedule.plan_round(now, members, &mut self.rng);
+            self.history.schedule.plan_round(now, members, self.rng);
         } else {
             self.history.schedule.handle_write(now, members);
-            self.begin_history_write(now, rows);
+            self.begin_write(now, rows);
         }
     }
 
-    /// Starts a child that answers a peer's request. Only one such child runs at a time; meanwhile, another peer gets
-    /// an empty answer and asks again in its next round.
-    pub(crate) fn history_requested(&mut self, now: Instant, id: StreamId, request: &[u8]) {
+    /// Starts a child that answers a peer's request, and returns whether it did. Only one such child runs at a time.
+    pub fn handle_request(&mut self, now: Instant, id: StreamId, request: &[u8]) -> bool {
         let can_answer = self.history.answering.is_none() && !self.history.file.is_empty();
 
         match str::from_utf8(request).ok().and_then(|text| text.strip_prefix(REQUEST)) {
             Some(hashes) if can_answer => {
                 self.history.answering = Some(id);
-                let input = child_input(&self.shared_history(now), hashes);
-                self.actions.push_back(Action::History { job: HistoryJob::Answer, input });
+                let input = child_input(&self.history.shared(now, self.apps), hashes);
+                self.outbox.push(Action::History { job: HistoryJob::Answer, input });
+                true
             }
-            _ => self.membership.answer_records(now, id, &[]),
+            _ => false,
         }
     }
 
-    /// Takes the output of [`Action::History`], or why there is none.
-    pub fn handle_history(&mut self, now: Instant, job: HistoryJob, output: Result<&str, String>) {
-        self.before_input(now);
-        match job {
-            HistoryJob::Write => self.end_history_write(now, output),
-            HistoryJob::Answer => self.send_rows(now, output.unwrap_or_default()),
-        }
-        self.after_frequent_input(now);
-    }
+    /// The stream of the peer that has asked, and its answer: the rows that the child has printed, after a line about this node's clocks.
+    pub fn answer(&mut self, now: Instant, rows: &str) -> Option<(StreamId, String)> {
+        let id = self.history.answering.take()?;
 
-    /// Sends the rows that the child has printed to the peer that has asked, after a line about this node's clocks.
-    fn send_rows(&mut self, now: Instant, rows: &str) {
-        let Some(id) = self.history.answering.take() else { return };
-
-        let machine_time = self.wall.unix_secs(now);
+        let machine_time = self.facts.wall.unix_secs(now);
         // For how long nobody has set this machine's clock.
         let steady_secs = now.since(self.history.clock_set_at).as_secs();
         let cluster_time = self.history.cluster_time(now);
         // The format that `PeerAnswer` reads.
-        let answer = format!("{machine_time} {steady_secs} {cluster_time}\n{rows}");
-        self.membership.answer_records(now, id, answer.as_bytes());
+        Some((id, format!("{machine_time} {steady_secs} {cluster_time}\n{rows}")))
     }
 
     /// The names of the other members that can answer a round.
     fn history_peers(&self) -> Vec<Rc<str>> {
-        let peers = self.membership.members().filter(|member| member.name != self.identity.node);
+        let peers = self.facts.membership.members().filter(|member| member.name != self.facts.identity.node);
         peers.filter(|peer| serves_history(peer)).map(|peer| peer.name.clone()).collect()
     }
 }
@@ -119,4 +102,102 @@ impl Agent {
 /// Whether the member can answer a round. Serf and memberlist announce no version.
 fn serves_history(member: &Member) -> bool {
     member.heard && member.state.is_running() && member.tags().has(Name::Version)
+}
+
+impl Historian<'_> {
+    /// Starts the child. `peer_rows` is the part of the history that a peer has sent, and may be empty.
+    fn begin_write(&mut self, now: Instant, peer_rows: &str) {
+        let pending = self.history.shared(now, self.apps);
+        let input = child_input(&pending, peer_rows);
+        self.outbox.push(Action::History { job: HistoryJob::Write, input });
+
+        let time = self.history.process_time(now);
+        self.history.journal.begin_write(time, pending.spans);
+        // The write covers the open spans up to now, so only what follows remains to be written.
+        for span in self.apps.iter_mut().flat_map(|own| &mut own.history.spans) {
+            span.since = time;
+        }
+    }
+
+    /// Takes the result of a write, and plans the next exchange with a peer. The first line of `output` has the hashes
+    /// of the file's rows, which that exchange sends. Further lines describe problems that did not stop the write.
+    pub fn end_write(&mut self, now: Instant, output: Result<&str, String>) {
+        let problem = match output {
+            Ok(text) => {
+                let (hashes, problem) = text.split_once('\n').unwrap_or((text, ""));
+                self.history.hashes = hashes.into();
+                // The file has recorded the last reboot, if there was one.
+                self.history.reboot = None;
+                self.history.journal.commit();
+                Some(problem.trim_end().to_owned()).filter(|problem| !problem.is_empty())
+            }
+            Err(why) => {
+                self.history.journal.roll_back();
+                Some(format!("cannot write the history of uptime: {why}"))
+            }
+        };
+
+        // After a problem, write again soon. Log the problem only if it is new.
+        if let Some(text) = &problem {
+            self.history.schedule.handle_problem(now);
+            if problem != self.history.problem {
+                self.outbox.emit(Event::warn(now, LogEvent::HistoryFailed, text));
+            }
+        }
+        self.history.problem = problem;
+        self.history.schedule.plan_round(now, self.facts.membership.members().len(), self.rng);
+    }
+
+    /// Notes the peer's clock, if it has answered, and chooses the cluster time anew from the peers' clocks and this
+    /// machine's. A reading of a clock has two parts: its `offset` from this node's process time, and `steady_since`,
+    /// the process time since which nobody has set it. Both are in seconds.
+    fn choose_clock(&mut self, now: Instant, answer: Option<(Rc<str>, PeerAnswer<'_>)>) {
+        let time = i64::from(self.history.process_time(now));
+
+        if let Some((peer, answer)) = answer {
+            let offset = i64::from(answer.machine_time) - time;
+            let steady_since = time - i64::from(answer.steady_secs);
+            self.history.clock.handle_reading(peer, ClockReading { offset, steady_since });
+        }
+
+        // This machine's own clock.
+        let offset = self.facts.wall.unix_secs(now) as i64 - time;
+        let steady_since = self.history.process_time(self.history.clock_set_at).into();
+        self.history.clock.vote(ClockReading { offset, steady_since });
+    }
+
+    /// Whether the write of the history file must wait until more peers have told their time. Up to [`clock::PEERS`] of
+    /// them are needed. If they keep failing to answer, the wait ends after twice that many rounds.
+    fn awaits_clock(&self, peer_count: usize) -> bool {
+        self.history.clock.peers.len() < peer_count.min(clock::PEERS)
+            && self.history.schedule.rounds_begun < 2 * clock::PEERS
+    }
+}
+
+/// The first line has the three numbers, and the rows follow.
+#[derive(Clone, Copy)]
+pub(super) struct PeerAnswer<'a> {
+    /// What the peer's own clock says, in Unix seconds.
+    pub machine_time: u32,
+    /// The seconds since the peer started, or since its clock was set.
+    pub steady_secs: u32,
+    /// The time that the peer has agreed on with the other servers, in Unix seconds.
+    pub cluster_time: u32,
+    /// The parts of its history that differ from this node's.
+    pub rows: &'a str,
+}
+
+impl<'a> PeerAnswer<'a> {
+    /// Reads an answer. `None` if it is empty or malformed.
+    pub fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let (head, rows) = str::from_utf8(bytes).ok()?.split_once('\n')?;
+        let mut numbers = head.split(' ').map_while(|number| number.parse().ok());
+
+        Some(Self {
+            machine_time: numbers.next()?,
+            steady_secs: numbers.next()?,
+            cluster_time: numbers.next()?,
+            rows,
+        })
+    }
 }

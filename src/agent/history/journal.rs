@@ -1,7 +1,6 @@
 //! The part of the history of uptime that waits to be written to its file, as lines of text.
 //!
-//! Each line is a *span*: a time in which an app's state on one server stayed the same. A child writes the file and may
-//! fail, so the lines are kept until it has reported success.
+//! Each line is a span. A child writes the file and may fail, so the lines are kept until it has reported success.
 
 use crate::collections::long_buffer;
 use crate::limits::HISTORY_JOURNAL_MAX;

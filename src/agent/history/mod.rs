@@ -1,38 +1,37 @@
 //! The daemon's part of the history of uptime: its state, and the input for the children that read and write the file.
 //!
-//! The history has a *row* for each app on each server, and one for each site. A row consists of *spans*, which are times
-//! in which the state stayed the same, such as "up from 10:00 to 10:20". A *sample* is a span with a measured share of
-//! failed requests. The daemon keeps only the spans that are still *open*, and a *journal* of the ended ones that wait to
-//! be written. In a *round* it asks one peer for the rows that differ from its own, and has a child merge all that into the
+//! The history has a row for each app on each server, and one for each site. A row consists of *spans*, which are times in
+//! which the state stayed the same, such as "up from 10:00 to 10:20". A *sample* is a span with a measured share of failed
+//! requests. The daemon keeps only the spans that are still *open*, and a *journal* of the ended ones that wait to be
+//! written. In a *round* it asks one peer for the rows that differ from its own, and has a child merge all that into the
 //! file.
 //!
-//! `observe` and `recorder` make the spans, `exchange` the rounds, and `writing` the file. `src/history/README.md` has the
+//! The *observation* of a span is its state and its *authority*, which says how reliable this node's view was.
+//!
+//! `observe` and `recorder` make the spans, and `exchange` the rounds and the writes. `src/history/README.md` has the
 //! formats.
 
 pub(super) mod app_history;
-mod backdating;
-mod clocks;
 mod exchange;
 mod journal;
 mod observe;
 mod open_span;
-mod peer_answer;
 mod recorder;
 mod sampler;
 mod schedule;
-mod server_state;
-mod writing;
 
 use core::net::SocketAddr;
 use core::time::Duration;
 use std::rc::Rc;
 
-use crate::agent::Agent;
+use super::logging::Outbox;
+use super::{Facts, OwnApp};
 use crate::collections::long_buffer;
 use crate::encoding::json;
 use crate::history::clock::Clock;
 use crate::history::{Page, Pending, Reboot};
 use crate::membership::StreamId;
+use crate::rng::Rng;
 use crate::text::printable;
 use crate::time::{Date, Instant};
 use journal::Journal;
@@ -43,7 +42,7 @@ const BOOT_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// The part of the history's state that is not kept for each app.
 #[derive(Default)]
-pub(crate) struct HistoryState {
+pub struct HistoryState {
     /// The path of the history file. Empty if this agent keeps no history.
     file: Box<str>,
     /// The settings of the status page, which is written together with the file.
@@ -86,10 +85,85 @@ pub(crate) struct HistoryState {
     answering: Option<StreamId>,
 }
 
+/// The history at work: its state and the apps' open spans, with what it may read.
+pub struct Historian<'a> {
+    pub history: &'a mut HistoryState,
+    pub apps: &'a mut [OwnApp],
+    pub facts: &'a Facts,
+    pub rng: &'a mut Rng,
+    pub outbox: &'a mut Outbox,
+}
+
 impl HistoryState {
     /// `unix` is the Unix time at `now`.
     pub fn new(page: Option<Page>, now: Instant, unix: Duration) -> Self {
         Self { page, origin: Date::new(now, unix), clock_set_at: now, ..Self::default() }
+    }
+
+    /// Gets a change into the file and to the peers soon.
+    pub fn hurry(&mut self, now: Instant, members: usize, rng: &mut Rng) {
+        self.schedule.handle_change(now, members, rng);
+    }
+
+    /// Begins to keep a history in `file`.
+    pub fn keep(&mut self, now: Instant, me: &str, file: &str, booted_at: Instant) {
+        self.file = file.into();
+        self.schedule.due = Some(now);
+        self.journal.written_at = self.process_time(now);
+
+        if self.has_rebooted {
+            let back_at = self.process_time(now.min(booted_at + BOOT_TIME_MAX));
+            self.reboot = Some(Reboot { node: printable(me).into(), back_at });
+        }
+    }
+
+    /// The input for a last `HistoryJob::Write` before the process ends. `None` if there is nothing to write.
+    pub fn last_input(&self, now: Instant, me: &str, apps: &[OwnApp]) -> Option<String> {
+        let pending = self.pending(now, me, apps);
+        (!pending.spans.is_empty()).then(|| child_input(&pending, ""))
+    }
+
+    /// Everything that the daemon has recorded and that is not in the file yet.
+    pub fn pending(&self, now: Instant, me: &str, apps: &[OwnApp]) -> Pending {
+        let mut pending = self.shared(now, apps);
+        self.append_open_samples(now, me, apps, &mut pending.spans);
+        pending
+    }
+
+    /// When the next round is due. There are no rounds until the node has settled.
+    pub fn deadline(&self, has_settled: bool) -> Option<Instant> {
+        if has_settled { self.schedule.due } else { None }
+    }
+
+    /// The part of [`Self::pending`] that the peers may get. That is all but the open samples, whose share of
+    /// failed requests can still fall.
+    fn shared(&self, now: Instant, apps: &[OwnApp]) -> Pending {
+        let mut spans = self.journal.text();
+        self.append_open_spans(now, apps, &mut spans);
+
+        Pending {
+            file: (*self.file).into(),
+            now: self.cluster_time(now),
+            spans,
+            written_at: Some(self.journal.written_at),
+            reboot: self.reboot.clone(),
+            offset: self.clock.offset,
+            page: self.page.clone(),
+        }
+    }
+
+    fn append_open_spans(&self, now: Instant, apps: &[OwnApp], lines: &mut String) {
+        let time = self.process_time(now);
+        for own in apps {
+            lines.extend(own.history.spans.iter().map(|span| span.line(own.name(), time)));
+        }
+    }
+
+    fn append_open_samples(&self, now: Instant, me: &str, apps: &[OwnApp], lines: &mut String) {
+        let time = self.process_time(now);
+        for own in apps {
+            *lines += &own.history.sample_line(own.name(), me, time);
+        }
     }
 
     /// Unix time that counts on from the start of the process, whatever happens to the machine's clock.
@@ -100,76 +174,6 @@ impl HistoryState {
     /// Unix time by the clock that the servers have agreed on.
     fn cluster_time(&self, at: Instant) -> u32 {
         (i64::from(self.process_time(at)) + self.clock.offset) as u32
-    }
-}
-
-impl Agent {
-    /// Makes the agent keep a history in `file`. Call it once, right after [`Agent::handle_boot`].
-    pub fn keep_history(&mut self, now: Instant, file: &str, booted_at: Instant) {
-        let history = &mut self.history;
-        history.file = file.into();
-        history.schedule.due = Some(now);
-        history.journal.written_at = history.process_time(now);
-
-        if history.has_rebooted {
-            let back_at = history.process_time(now.min(booted_at + BOOT_TIME_MAX));
-            history.reboot = Some(Reboot { node: printable(&self.identity.node).into(), back_at });
-        }
-    }
-
-    /// The input for a last `HistoryJob::Write` before the process ends. `None` if there is nothing to write.
-    pub fn last_history(&self, now: Instant) -> Option<String> {
-        let pending = self.pending_history(now);
-        (!pending.spans.is_empty()).then(|| child_input(&pending, ""))
-    }
-
-    /// Everything that the daemon has recorded and that is not in the file yet.
-    pub(crate) fn pending_history(&self, now: Instant) -> Pending {
-        let mut pending = self.shared_history(now);
-        self.append_open_samples(now, &mut pending.spans);
-        pending
-    }
-
-    /// When the next round is due. There are no rounds until the node has settled, which ends its wait after the start.
-    pub(crate) fn history_deadline(&self) -> Option<Instant> {
-        if self.rules.has_settled { self.history.schedule.due } else { None }
-    }
-
-    /// Gets a change into the file and to the peers soon.
-    pub(crate) fn hurry_history(&mut self, now: Instant) {
-        self.history.schedule.handle_change(now, self.membership.members().len(), &mut self.rng);
-    }
-
-    /// The part of [`Agent::pending_history`] that the peers may get. That is all but the open samples, whose share of
-    /// failed requests can still fall.
-    fn shared_history(&self, now: Instant) -> Pending {
-        let history = &self.history;
-        let mut spans = history.journal.text();
-        self.append_open_spans(now, &mut spans);
-
-        Pending {
-            file: (*history.file).into(),
-            now: history.cluster_time(now),
-            spans,
-            written_at: Some(history.journal.written_at),
-            reboot: history.reboot.clone(),
-            offset: history.clock.offset,
-            page: history.page.clone(),
-        }
-    }
-
-    fn append_open_spans(&self, now: Instant, lines: &mut String) {
-        let time = self.history.process_time(now);
-        for own in &self.apps {
-            lines.extend(own.history.spans.iter().map(|span| span.line(own.name(), time)));
-        }
-    }
-
-    fn append_open_samples(&self, now: Instant, lines: &mut String) {
-        let time = self.history.process_time(now);
-        for own in &self.apps {
-            *lines += &own.history.sample_line(own.name(), &self.identity.node, time);
-        }
     }
 }
 

@@ -1,21 +1,26 @@
 //! Turns what a pass has found about a site and its instances into observations for the history of uptime.
 //!
 //! An *observation* has a state such as up or down, says whether the server was in DNS, and has an *authority*, which says
-//! how reliable it is. A *span* is a time with one observation, and a *row* has the spans of one instance or of the site.
-//! This file observes the site, and `server_state.rs` each instance.
+//! how reliable it is.
 
+use core::time::Duration;
+
+use super::Historian;
 use super::open_span::{OpenSpan, find};
-use super::server_state::ServerFacts;
-use crate::agent::{Agent, OwnApp};
-use crate::delivery::{AppDecision, Place};
+use crate::agent::OwnApp;
+use crate::check::AppState;
+use crate::delivery::inputs::server_status::{Contact, Placement, ServerStatus};
+use crate::delivery::{AppDecision, MAINT_ASSUMED, Place, Verified};
 use crate::history::span::{Authority, Observation, State};
+use crate::membership::State as MemberState;
 use crate::safety::addresses::Address;
 use crate::safety::hand_over::takes_over;
-use crate::safety::ranking::Instance;
 use crate::safety::ranking::site::SiteState;
+use crate::safety::ranking::{Instance, Verdict};
+use crate::tags::Name;
 use crate::time::Instant;
 
-impl Agent {
+impl Historian<'_> {
     /// The spans of the site and its instances, as if they began now. `own` is this node's state of the app, and `app`
     /// is the decision about it.
     pub(super) fn observe_app(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> Vec<OpenSpan> {
@@ -38,7 +43,7 @@ impl Agent {
         }
 
         // The row of each instance.
-        for instance in app.instances.iter().filter(|it| sees_others || it.node == self.identity.node) {
+        for instance in app.instances.iter().filter(|it| sees_others || it.node == self.facts.identity.node) {
             let server = ServerFacts {
                 instance,
                 status: app.status(instance),
@@ -49,7 +54,7 @@ impl Agent {
             };
             if let Some(mut observation) = self.observe_server(now, &server) {
                 observation.is_handed_over = observation.state == State::Down
-                    && instance.node == self.identity.node
+                    && instance.node == self.facts.identity.node
                     && proxies_visitors(own, app, instance);
                 let last_answer_at = self.last_answer_at(&server);
                 spans.push(OpenSpan { node: instance.node.clone(), since, last_answer_at, observation });
@@ -61,7 +66,7 @@ impl Agent {
     /// Whether this node rests for so long that it would date the others' changes too late. A merge keeps the worse of two
     /// states, so that would overrule the nodes that saw the change at once. Such a node records only its own rows.
     pub(super) fn learns_too_late(&self) -> bool {
-        self.rest_in_reserve() > self.membership.probe_interval()
+        self.facts.rest_in_reserve() > self.facts.membership.probe_interval()
     }
 
     /// How reliable this node's observations are now. When the servers merge their histories, the observation with the
@@ -71,7 +76,7 @@ impl Agent {
     /// enough only if the observation `is_first_hand`, that is, comes from this node's own checks. `Alone` is lower
     /// than both, and means that the node may be cut off.
     pub(super) fn authority(&self, is_first_hand: bool) -> Authority {
-        let rules = &self.rules;
+        let rules = &self.facts.rules;
         let reaches_witnesses = rules.witnesses().answered >= Some(rules.config.witness_min as u64);
 
         // `lost_since` is set while this node has no majority.
@@ -85,8 +90,11 @@ impl Agent {
     /// The app's published set. A shared job's record is preferred, and one with `where: self` is never used, because
     /// it does not have the whole set.
     fn published_set(&self, app: &str) -> Option<&[Address]> {
-        let jobs =
-            self.delivery.jobs().filter(|(config, job)| *job.app == *app && config.place != Place::SelfOnly);
+        let jobs = self
+            .facts
+            .delivery
+            .jobs()
+            .filter(|(config, job)| *job.app == *app && config.place != Place::SelfOnly);
         // `is_one` is true for a shared job, so the key of such a job is the smaller one.
         let (_, job) = jobs.min_by_key(|(config, _)| !config.place.is_one())?;
         job.record().published.as_deref()
@@ -126,4 +134,127 @@ fn proxies_visitors(own: &OwnApp, app: &AppDecision, local: &Instance) -> bool {
 /// Whether the set has an address of the instance's node.
 fn is_in(set: &[Address], instance: &Instance) -> bool {
     set.iter().any(|address| address.node == instance.node)
+}
+
+/// What is known of one instance in this pass.
+pub(super) struct ServerFacts<'a> {
+    pub instance: &'a Instance,
+    pub status: ServerStatus<'a>,
+    /// The requests to the instance's public address, if its picored has failed and it is probed.
+    pub probe: Option<&'a Verified>,
+    /// The number of published servers if this one is among them, and otherwise 0. `None` if the published set is unknown.
+    pub published: Option<u16>,
+    /// The instance's span after the previous pass.
+    pub previous: Option<&'a OpenSpan>,
+}
+
+/// Chooses the state that the history of uptime records for one instance, from its verdict in this pass.
+///
+/// Three states are easily confused. `Down` is an app that fails, `Failed` a server that no longer answers, and `Off` a
+/// server that does not answer during its maintenance, as in a reboot.
+impl ServerFacts<'_> {
+    /// The state to record. While a member is suspected or its probe is awaited, the previous state stays. `None` if
+    /// there is no state to record.
+    fn state(&self) -> Option<State> {
+        let ServerStatus { verdict, contact, placement, strain, .. } = self.status;
+        let previous = self.previous.map(|span| span.observation);
+        let was_just_removed = previous.is_some_and(Observation::is_published) && self.published == Some(0);
+
+        Some(match verdict {
+            Verdict::Left => State::Left,
+            Verdict::Maintenance if contact == Contact::Failed => State::Off,
+            Verdict::Maintenance => State::Maintenance,
+            Verdict::Dead => State::Failed,
+            Verdict::Unreachable => State::Unreachable,
+            Verdict::Unchecked => State::Up,
+
+            // A suspect that is silent counts as failed. But only the node that runs the handler tests that. The other
+            // nodes conclude it if the suspect's address was removed although its app is announced as up.
+            _ if contact == Contact::Suspected && was_just_removed && self.instance.is_up() => State::Failed,
+            _ if contact == Contact::Suspected => previous?.state,
+            // The app has never come up, and its checks fail.
+            Verdict::Pending if self.status.fails_to_start => State::Down,
+            // Keep the previous state if a probe is awaited. If the first check is awaited, record nothing.
+            Verdict::Pending => self.probe.and(previous)?.state,
+
+            Verdict::Well => State::Up,
+            // `Held` means that the server's own checks pass, and it only waits after an absence of its node.
+            Verdict::Recovered | Verdict::Flapping if placement == Placement::Held => State::Up,
+            Verdict::Recovered | Verdict::Flapping => State::Recovered,
+            // An old copy counts as up unless the safety rules have taken it out of DNS.
+            Verdict::OldCopy if placement != Placement::Out => State::Up,
+            Verdict::Strained | Verdict::Slow | Verdict::Flaky => State::Flaky,
+            Verdict::Failing if strain.is_some() => State::Flaky,
+            Verdict::OldCopy | Verdict::Mismatch | Verdict::Failing | Verdict::Down | Verdict::ForcedDown => {
+                State::Down
+            }
+        })
+    }
+}
+
+impl Historian<'_> {
+    /// The instance's state with its authority. `None` if nothing is known about the instance now.
+    pub(super) fn observe_server(&self, now: Instant, server: &ServerFacts<'_>) -> Option<Observation> {
+        let is_own = server.instance.node == self.facts.identity.node;
+        let state = match server.state()? {
+            // A server that is not back by the end of its maintenance has failed.
+            State::Off if self.due_back_at(now, server.instance).is_some_and(|at| at <= now) => State::Failed,
+            state => state,
+        };
+
+        let mut authority = self.authority(is_own);
+        match server.previous.map(|span| span.observation) {
+            // A node that was cut off has seen its peers as failed. When it regains the majority, it has yet to learn
+            // which of them really have. So an outage that goes on never gains authority.
+            Some(previous) if previous.state == State::Failed && state == State::Failed => {
+                authority = authority.min(previous.authority);
+            }
+            // `Witnessed` is the authority of a node that has no majority but reaches its witnesses. The peers have
+            // returned since, but this node may not act yet, which would lower its authority. Keep the earlier one,
+            // because the node's view is no less reliable than before.
+            Some(previous)
+                if previous.authority == Authority::Witnessed
+                    && self.facts.rules.votes.has_unsuspected_majority() =>
+            {
+                authority = authority.max(previous.authority);
+            }
+            _ => {}
+        }
+        Some(Observation { published: server.published, ..Observation::new(authority, state) })
+    }
+
+    /// When a server should be back that has stopped answering during a maintenance which was set on that server
+    /// itself. It cannot announce the end of the maintenance while it is off. `None` for any other server.
+    pub(super) fn due_back_at(&self, now: Instant, instance: &Instance) -> Option<Instant> {
+        // `withdrawn_by` is set if another node has set the maintenance.
+        let has_own_maintenance = instance.app == AppState::Maint && instance.withdrawn_by.is_none();
+        if instance.member != MemberState::Dead || !has_own_maintenance {
+            return None;
+        }
+
+        // `MaintEnd` has the end of a maintenance, and `Until` the end of a turn, both in Unix seconds.
+        let tags = self.facts.membership.member(&instance.node)?.tags();
+        match tags.get(Name::MaintEnd).or(tags.get(Name::Until)).and_then(|end| end.parse::<u64>().ok()) {
+            Some(end) => Some(now + Duration::from_secs(end.saturating_sub(self.facts.wall.unix_secs(now)))),
+            // The tags name no end, so assume a day from the server's failure.
+            None => Some(instance.since + MAINT_ASSUMED),
+        }
+    }
+
+    /// When a suspected or failed server has probably given its last answer, in Unix seconds.
+    pub(super) fn last_answer_at(&self, server: &ServerFacts<'_>) -> Option<u32> {
+        // If the app has answered its last probe, take the end of that probe.
+        if let Some(Verified { answered: true, last: Some((_, answered_at)), .. }) = server.probe {
+            return Some(self.history.process_time(*answered_at));
+        }
+        if !matches!(server.instance.member, MemberState::Suspect | MemberState::Dead) {
+            return None;
+        }
+
+        // On average, the first unanswered ping is sent half an interval after the failure, and the suspicion begins
+        // one interval after that ping. An estimate from an earlier pass is kept.
+        let estimate = server.instance.since - self.facts.membership.probe_interval() * 3 / 2;
+        let known = server.previous.and_then(|previous| previous.last_answer_at);
+        known.or(Some(self.history.process_time(estimate)))
+    }
 }

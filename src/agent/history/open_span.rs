@@ -1,8 +1,4 @@
 //! The last entry of one row of the history of uptime, which is all that the daemon keeps of that row.
-//!
-//! A *row* is the history of one app on one server, or of a whole site. It consists of *spans*: times in which the
-//! *observation*, that is the state and the number of published servers, stayed the same. The *open* span is the one that
-//! still lasts.
 
 use std::rc::Rc;
 

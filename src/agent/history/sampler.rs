@@ -1,8 +1,8 @@
 //! Measures the share of requests that a local app fails while it is not plainly down, for the history of uptime.
 //!
-//! The checks keep a total of *failed time*, to which each failed check adds the time that it stands for. A *sample* is a
+//! The checks keep a total of failed time, to which each failed check adds the time that it stands for. A sample is a
 //! period with the failed time that fell into it: 6 s in a minute are 100 failed requests per thousand. It lies within one
-//! *span*, which is a time in which the app's recorded state stayed the same.
+//! span.
 //!
 //! The share of an open sample can still fall. Peers therefore get a sample only when it is closed, because their merge
 //! keeps the greatest share that it has ever seen. Times are Unix seconds by the process's clock.

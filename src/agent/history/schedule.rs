@@ -1,9 +1,9 @@
 //! When the next round of the history of uptime is due, and when its file is written.
 //!
-//! In a *round*, this node fetches from one peer the parts of the history that differ, and writes the file if there is a
+//! In a round, this node fetches from one peer the parts of the history that differ, and writes the file if there is a
 //! reason to. After a change, such as a server that goes down, a few *quick* rounds spread the news. Otherwise rounds are
-//! ten minutes apart. The exception is a server that fails only some requests: it keeps producing *samples*, which are
-//! periods with their share of failed requests, and the rounds must fetch those.
+//! ten minutes apart. The exception is a server that fails only some requests: it keeps producing samples, and the rounds
+//! must fetch those.
 
 use core::time::Duration;
 

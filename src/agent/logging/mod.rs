@@ -1,59 +1,99 @@
-//! Sends events to the log, the list of recent events and the clients that follow them.
+//! Collects what the driver has to do, and sends events to the log, the list of recent events and the clients that follow them.
 
 pub mod decisions;
 pub mod event_text;
 pub mod events;
 pub mod names;
 pub mod run_text;
-mod similar_names;
+pub mod similar_names;
 pub mod site_text;
 pub mod throttle;
+pub mod transitions;
 
-use crate::agent::logging::events::Event;
-use crate::agent::logging::throttle::Kind;
-use crate::agent::{Action, Agent, ClientId, UNKNOWN_SOURCE};
+use core::net::SocketAddr;
+use std::collections::VecDeque;
+
+use super::{Action, ClientId, UNKNOWN_SOURCE};
 use crate::collections::queue;
+use crate::control::{Events, error_line, reply_line};
+use crate::limits::CLIENTS_MAX;
 use crate::membership::Membership;
 use crate::time::Instant;
 use crate::wire;
-use core::net::SocketAddr;
+use events::{Event, RecentEvents, WallClock};
+use throttle::{Kind, LogThrottle};
 
-impl Agent {
+/// The only way out of the agent, apart from gossip.
+#[derive(Default)]
+pub struct Outbox {
+    /// The actions that the driver has not polled yet.
+    actions: VecDeque<Action>,
+    /// The last events, for `picored events`.
+    events: RecentEvents,
+    /// Holds back the messages that could flood the log.
+    pub throttle: LogThrottle,
+    /// The clients of `events --follow`.
+    pub followers: Vec<ClientId>,
+    /// Dates the events.
+    pub wall: WallClock,
+}
+
+impl Outbox {
+    pub fn push(&mut self, action: Action) {
+        self.actions.push_back(action);
+    }
+
+    pub fn pop(&mut self) -> Option<Action> {
+        queue::pop(&mut self.actions)
+    }
+
+    /// Sends a client the last line of its reply, which closes the connection.
+    pub fn reply(&mut self, client: ClientId, line: String) {
+        self.push(Action::Reply { client, line, last: true });
+    }
+
+    /// Sends the newest `n` events, after a line with their number. With `follow`, the client also gets all later ones.
+    pub fn reply_events(&mut self, client: ClientId, n: usize, follow: bool) {
+        if follow && self.followers.len() >= CLIENTS_MAX {
+            let error = format!("{CLIENTS_MAX} clients already follow the events; stop one of them");
+            return self.reply(client, error_line(&error));
+        }
+        let lines = self.events.newest(n, self.wall);
+        let count = lines.len();
+        let head = reply_line(&Events { events: count });
+        self.push(Action::Reply { client, line: head, last: !follow && count == 0 });
+        for (index, line) in lines.into_iter().enumerate() {
+            let last = !follow && index + 1 == count;
+            self.push(Action::Reply { client, line, last });
+        }
+        if follow && !self.followers.contains(&client) {
+            self.followers.push(client);
+        }
+    }
+
     /// Sends an event to the log, to the clients of `events --follow`, and to the list of recent events.
-    pub(crate) fn emit(&mut self, event: Event) {
+    pub fn emit(&mut self, event: Event) {
         self.log(&event);
         self.show_to_clients(event);
     }
 
     /// Sends an event to the clients of `events --follow`, and to the list of recent events.
-    fn show_to_clients(&mut self, event: Event) {
-        if !self.operator.followers.is_empty() {
+    pub fn show_to_clients(&mut self, event: Event) {
+        if !self.followers.is_empty() {
             let line = event.json_line(self.wall);
             let reply = |&client: &ClientId| Action::Reply { client, line: line.clone(), last: false };
-            self.actions.extend(self.operator.followers.iter().map(reply));
+            self.actions.extend(self.followers.iter().map(reply));
         }
         self.events.push(event);
     }
 
-    /// Like [`Agent::emit`], for an event about `node`. A resting node logs only so many events about other members,
-    /// and then just their number.
-    pub(crate) fn emit_about(&mut self, node: &str, event: Event) {
-        if *node == *self.identity.node || self.take_log_line() {
-            return self.emit(event);
-        }
-        let text = || "events about other servers were left out; the runner's log has all of them".into();
-        let summary = self.log_throttle.hit(event.at, Kind::NewsNotLogged, 1, text);
-        self.log_throttled(summary);
-        self.show_to_clients(event);
-    }
-
     /// Sends an event only to the log.
-    pub(crate) fn log(&mut self, event: &Event) {
+    pub fn log(&mut self, event: &Event) {
         queue::push(&mut self.actions, Action::Log { level: event.level.into(), line: event.log_line() });
     }
 
     /// Logs what the throttle has returned, which is `None` while it holds a repeated message back.
-    pub(crate) fn log_throttled(&mut self, event: Option<Event>) {
+    pub fn log_throttled(&mut self, event: Option<Event>) {
         if let Some(event) = event {
             self.log(&event);
         }
@@ -61,8 +101,8 @@ impl Agent {
 
     /// Logs each of gossip's error counters that has risen. `peer` is the address of the last input, which has caused
     /// that. These messages go only to the log, so that a flood cannot displace the recent events.
-    pub(crate) fn log_bad_input(&mut self, now: Instant, peer: SocketAddr) {
-        let counters = self.membership.counters();
+    pub fn log_bad_input(&mut self, now: Instant, peer: SocketAddr, membership: &Membership) {
+        let counters = membership.counters();
         // One counter for each kind of malformed message, and then three others. `counted` has their last values in
         // this order.
         let bad = counters.bad.into_iter().enumerate().map(|(kind, count)| (Kind::Bad(kind), count));
@@ -72,11 +112,10 @@ impl Agent {
             (Kind::SendError, counters.send_errors),
         ];
         for (index, (kind, count)) in bad.chain(others).enumerate() {
-            let grown =
-                count.saturating_sub(core::mem::replace(&mut self.log_throttle.counted[index], count));
+            let grown = count.saturating_sub(core::mem::replace(&mut self.throttle.counted[index], count));
             if grown > 0 {
-                let text = || bad_input_text(kind, peer, &self.membership);
-                let event = self.log_throttle.hit_by(now, kind, grown, Some(peer), &text);
+                let text = || bad_input_text(kind, peer, membership);
+                let event = self.throttle.hit_by(now, kind, grown, Some(peer), &text);
                 self.log_throttled(event);
             }
         }

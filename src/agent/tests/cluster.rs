@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::*;
-use crate::agent::outputs::state::Saved;
+use crate::agent::state::Saved;
 use crate::safety::Verify;
 
 const WITNESS: &str = "198.51.100.53:53";

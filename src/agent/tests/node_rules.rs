@@ -320,7 +320,7 @@ fn an_app_without_a_result_blocks_the_node_only_for_minutes() {
         world.answer_attempts(|_| passes);
         world.done.clear();
         world.run_for(secs(1));
-        waited.push(world.agent.rules.may_act.is_err());
+        waited.push(world.agent.facts.rules.may_act.is_err());
     }
     assert!(waited[100] && !waited[299], "{:?}", world.waiting());
     assert_eq!(&*world.status().apps[0].state, "unknown");

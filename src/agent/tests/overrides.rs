@@ -1,8 +1,8 @@
 //! Overrides: their precedence, expiry, tags and storage.
 
 use super::*;
-use crate::agent::operator::overrides::{Override, Overrides, Scope};
-use crate::agent::outputs::state::Saved;
+use crate::agent::overrides::{Override, Overrides, Scope};
+use crate::agent::state::Saved;
 use crate::time::Date;
 
 fn entry(node: Option<&str>, app: Option<&str>, state: AppState, for_secs: Option<u64>) -> Override {
@@ -194,7 +194,7 @@ fn a_cause_is_whole_in_the_long_tags_and_cut_to_the_room_in_the_metadata() {
         let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
         world.ok(&format!(r#"{{"cmd":"maint","to":"on","reason":"{}"}}"#, "é".repeat(100)));
         assert_eq!(tag(&mut world, "w.web"), Some("é".repeat(100)));
-        let in_meta = crate::wire::serf::tag(&world.agent.announced_meta, "w.web");
+        let in_meta = crate::wire::serf::tag(&world.agent.announcer.meta, "w.web");
         assert_eq!(in_meta.map(str::len), announced);
         assert_eq!(in_meta.is_some_and(|cause| cause.ends_with("é…")), used == 400);
         assert_eq!(tag(&mut world, "dc").map(|value| value.len()), Some(used));

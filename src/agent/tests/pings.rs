@@ -164,7 +164,7 @@ fn a_ping_command_has_an_overall_timeout() {
     assert!(over && replies.len() > 100, "{}", replies.len());
     let left = 300 - (replies.len() - 2);
     assert!(replies[replies.len() - 1].contains(&format!("{left} not finished")), "{:?}", replies.last());
-    assert!(world.agent.membership.may_try());
+    assert!(world.agent.facts.membership.may_try());
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn a_forgotten_node_leaves_the_desired_set() {
     let reply = world.ask(r#"{"cmd":"forget","node":"n000"}"#).concat();
     assert!(reply.contains("n000 is forgotten here. Other nodes remember it"), "{reply}");
     assert_eq!(
-        (published(&mut world), world.agent.membership.members().len()),
+        (published(&mut world), world.agent.facts.membership.members().len()),
         (vec!["192.0.2.1".to_owned()], 1)
     );
     assert!(world.ask(r#"{"cmd":"forget","node":"n000"}"#)[0].contains("no member n000"));

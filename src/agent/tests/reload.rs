@@ -1,7 +1,7 @@
 //! Reloads, and key changes by Serf queries.
 
 use super::*;
-use crate::agent::operator::reload::Reload;
+use crate::agent::reload::Reload;
 use crate::membership::Changeable;
 use crate::wire::crypt::Key;
 use crate::wire::packet::{Builder, Envelope};
@@ -112,7 +112,7 @@ fn a_reload_swaps_keys_and_tags_and_says_so_without_showing_a_key() {
     (new.changed, new.at_restart) = (vec!["tags".into()], vec!["apps.web".into()]);
     let reply = world.reload(new);
     assert_eq!(reply, r#"{"ok":true,"changed":["tags","keys"],"at_restart":["apps.web"],"notes":[]}"#);
-    assert_eq!(*world.agent.membership.keys(), keys(&[NEW, OLD]));
+    assert_eq!(*world.agent.facts.membership.keys(), keys(&[NEW, OLD]));
     assert_eq!((world.logged("event=reload"), world.logged("event=keys-reload")), (1, 1));
     let (new, old) = (Key::new(&NEW).unwrap().fingerprint(), Key::new(&OLD).unwrap().fingerprint());
     assert_eq!(world.logged(&format!("{new} is new, {new} encrypts")), 1);
@@ -133,7 +133,7 @@ fn a_reload_that_failed_changes_nothing_and_says_why() {
     let reply = world.done.iter().find(|action| matches!(action, Action::Reply { .. }));
     let line = r#"{"error":"/c.json: 1 problem\n  1:2 x: unknown key"}"#.to_owned();
     assert_eq!(reply, Some(&Action::Reply { client: 1, line, last: true }));
-    assert_eq!(*world.agent.membership.keys(), keys(&[OLD]));
+    assert_eq!(*world.agent.facts.membership.keys(), keys(&[OLD]));
     world.done.clear();
     world.agent.handle_reload(world.now, None, Ok(Box::new(reload(keys(&[OLD]), Some("/k")))));
     world.drain();
@@ -149,7 +149,7 @@ fn the_first_key_and_the_last_take_a_restart() {
         reply.contains(r#""changed":[],"at_restart":["keys"]"#) && reply.contains("restart of all nodes"),
         "{reply}"
     );
-    assert_eq!(*world.agent.membership.keys(), keys(&[OLD]));
+    assert_eq!(*world.agent.facts.membership.keys(), keys(&[OLD]));
 }
 
 #[test]
@@ -183,16 +183,16 @@ fn unwritten_keys_stay_in_use_and_are_reported_and_retried() {
     assert_eq!(world.logged("event=keys-not-stored"), 1);
     let status = world.status();
     assert!(status.code == 1 && status.problems[0].contains("fix the error with /k"), "{status:?}");
-    assert_eq!(*world.agent.membership.keys(), keys(&[OLD, NEW]));
+    assert_eq!(*world.agent.facts.membership.keys(), keys(&[OLD, NEW]));
     // The file has the old keys. An unrelated reload must not go back to them.
     let reply = world.reload(reload(keys(&[OLD]), Some("/k")));
     assert!(reply.contains("the keys set by `serf keys` stay in use"), "{reply}");
-    assert_eq!(*world.agent.membership.keys(), keys(&[OLD, NEW]));
+    assert_eq!(*world.agent.facts.membership.keys(), keys(&[OLD, NEW]));
     world.query(&keys(&[OLD]), 2, "_serf_install-key", &NEW);
     assert_eq!(world.written().map(|(_, _, keys)| keys), Some(keys(&[OLD, NEW])));
     // Keys that the operator wrote there are newer.
     world.reload(reload(keys(&[NEW]), Some("/k")));
-    assert_eq!(*world.agent.membership.keys(), keys(&[NEW]));
+    assert_eq!(*world.agent.facts.membership.keys(), keys(&[NEW]));
     assert_eq!(world.status().problems, [""; 0]);
 }
 
@@ -257,7 +257,7 @@ fn keys_of_the_configuration_itself_are_not_written() {
     world.query(&keys(&[OLD]), 1, "_serf_install-key", &NEW);
     assert_eq!(world.written(), None);
     assert_eq!(world.logged("event=keys-not-stored"), 1);
-    assert_eq!(*world.agent.membership.keys(), keys(&[OLD, NEW]));
+    assert_eq!(*world.agent.facts.membership.keys(), keys(&[OLD, NEW]));
     world.query(&keys(&[OLD]), 2, "_serf_remove-key", &OLD);
     assert_eq!(world.logged("event=keys-refused"), 1);
     // The problem is reported for as long as it lasts.

@@ -1,7 +1,7 @@
 //! Writing the state file, restarting, and restoring the state.
 
 use super::*;
-use crate::agent::outputs::state::Saved;
+use crate::agent::state::Saved;
 
 const UNIX: Duration = Duration::from_secs(1_800_000_000);
 
@@ -283,7 +283,7 @@ fn the_state_is_dropped_only_when_the_server_has_moved_to_another_cluster() {
         let mut config = with_keys(keys);
         config.membership.members = servers.split_whitespace().map(Into::into).collect();
         let world = start(config, Some(saved.clone()));
-        assert_eq!(world.agent.membership.member("nyc1").is_some(), is_kept, "{what}");
+        assert_eq!(world.agent.facts.membership.member("nyc1").is_some(), is_kept, "{what}");
     }
 }
 

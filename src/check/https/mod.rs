@@ -3,7 +3,7 @@
 //! The daemon writes a `request` to the child's standard input, and reads a `reply` from its output. During an upgrade
 //! the two programs have different versions. So a message may gain new fields, but the existing ones must not change.
 
-mod reply;
+pub mod reply;
 mod request;
 
 pub use reply::{outcome, reply};

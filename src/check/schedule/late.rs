@@ -1,4 +1,4 @@
-//! Tells a slow app from one that hangs. After a run of an HTTP check has timed out, one more request waits for a *late*
+//! Tells a slow app from one that hangs. After a run of an HTTP check has timed out, one more request waits for a late
 //! answer, while the regular runs go on beside it. So a lost request never delays noticing a recovery.
 
 use core::time::Duration;

@@ -1,4 +1,4 @@
-//! Reads the `apps` object. `checks` and `target` read an app's checks, `policy` and `backups` what is
+//! Reads the `apps` object. `checks` and `target` read an app's checks, `policy` and `spares` what is
 //! published, and `dns_names` the names under which it is published.
 //!
 //! A node *serves* all apps, unless its entry in `nodes` lists only some. `{addr}` in a check stands for the first address
@@ -7,10 +7,10 @@
 //! `report` collects errors and warnings, and the values that `check-config --show` prints (`show`, `hide`). A `Spot` is a
 //! value with its place in the file.
 
-mod backups;
 mod checks;
 mod dns_names;
 mod policy;
+mod publish_limit;
 mod target;
 
 use core::net::{IpAddr, Ipv4Addr};
@@ -66,7 +66,7 @@ fn has_listed_primary(spot: &Spot<'_>) -> bool {
     // The app's mistakes are reported when it is read.
     let quiet = &mut Report::default();
     let section = Section::<App>::open(quiet, spot);
-    backups::read(quiet, &section).is_some_and(|backup| backup.named_primary().is_some())
+    publish_limit::read(quiet, &section).is_some_and(|limit| limit.named_primary().is_some())
 }
 
 /// Reads an app that this node does not serve. Its checks never run here. They are still read, because the default of
@@ -146,7 +146,11 @@ fn read_app(
         min_up: policy::min_up(report, &section),
         all_down: policy::all_down(report, &section),
         outside: policy::outside(report, &section, may_verify),
-        backup: if context.is_first_reading { backups::read(report, &section).map(Box::new) } else { None },
+        publish_limit: if context.is_first_reading {
+            publish_limit::read(report, &section).map(Box::new)
+        } else {
+            None
+        },
         verify: verify.map(Into::into),
         hold_up,
     };

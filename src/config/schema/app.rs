@@ -13,7 +13,7 @@ use crate::config::setting::{
 use crate::config::units::{hours, millis, secs};
 use crate::encoding::names::names;
 use crate::limits::{CHECKS_MAX, MEMBERS_MAX};
-use crate::safety::ranking::backup::Standby;
+use crate::safety::ranking::publish_limit::Standby;
 
 /// The time between two runs of a check.
 pub static INTERVAL: Setting<App, Duration> = duration("interval", millis(100)..=hours(24)).default(secs(10));

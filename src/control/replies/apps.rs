@@ -6,10 +6,10 @@ use super::replies;
 use crate::check::{AppState, Strain};
 use crate::control::word::Word;
 use crate::membership::State;
-use crate::safety::copies::CopyState;
 use crate::safety::hand_over::Protection;
 use crate::safety::ranking::Verdict;
 use crate::safety::ranking::site::SiteState;
+use crate::safety::versions::VersionState;
 
 replies! {
     /// One app, on this node and in the cluster.
@@ -35,7 +35,7 @@ replies! {
         pub certificate_days: Option<u64>,
         /// Set if this server's release of the site differs from the others', for example because it is an old copy.
         /// This has nothing to do with a standby's copy of the data.
-        pub copy: Option<Word<CopyState>>,
+        pub copy: Option<Word<VersionState>>,
         /// For how long this server has been out of DNS. The true time may be longer.
         pub unpublished_secs: Option<u64>,
         /// What the last test of the hand-over has found on this server.

@@ -103,8 +103,8 @@ impl<'a> PublishedServer<'a> {
     }
 
     /// Whether only `publish_max` keeps the server out of DNS.
-    pub fn is_backup(&self) -> bool {
-        self.app.overall.is_backup(&self.instance.node)
+    pub fn is_spare(&self) -> bool {
+        self.app.overall.is_spare(&self.instance.node)
     }
 
     /// The standby that DNS has instead, if this is the primary.
@@ -127,7 +127,7 @@ impl<'a> PublishedServer<'a> {
     /// Whether the server is published and should not be, or the reverse. A server that `publish_max` keeps out does
     /// not lag.
     pub fn lags(&self) -> bool {
-        if self.is_expected() { !self.is_published() && !self.is_backup() } else { !self.is_removed() }
+        if self.is_expected() { !self.is_published() && !self.is_spare() } else { !self.is_removed() }
     }
 
     /// Whether DNS will probably follow the server's state soon, or its checks have no result yet.

@@ -114,6 +114,6 @@ fn addresses(publication: Publication<'_>, app: &AppDecision) -> (Addresses, &'s
         return (desired.clone(), decision.guard());
     }
 
-    let healthy = app.addresses(&|server| app.status(server).is_fit && !app.overall.is_backup(&server.node));
+    let healthy = app.addresses(&|server| app.status(server).is_fit && !app.overall.is_spare(&server.node));
     (healthy.into(), "")
 }

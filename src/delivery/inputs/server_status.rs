@@ -3,7 +3,7 @@
 //! It is made after the safety rules have chosen the desired set, so it can say that a hold keeps a server out. The rules
 //! read [`Instance::verdict`], which is slow to change so that DNS stays steady. Reports show the state as it is now.
 //!
-//! A *backup* is a healthy server that only `publish_max` keeps out of DNS. A server is *barred* if its role, as a
+//! A *spare* is a healthy server that only `publish_max` keeps out of DNS. A server is *barred* if its role, as a
 //! primary or a standby, does not let it be published.
 
 pub use super::standby_status::{StandIn, Vacancy, copy_age};
@@ -71,7 +71,7 @@ pub enum Placement {
     Published,
     /// The server stays published although it fails some requests, because the site needs it.
     Kept,
-    Backup,
+    Spare,
     /// The server's node has been away, and a hold still keeps the server out.
     Held,
     /// The server is not in the desired set, for any other reason.
@@ -85,8 +85,8 @@ impl AppDecision {
         // `overall` has the decisions of all of the app's handlers together.
         let placement = if hold.is_some() {
             Placement::Held
-        } else if self.overall.is_backup(&instance.node) {
-            Placement::Backup
+        } else if self.overall.is_spare(&instance.node) {
+            Placement::Spare
         } else if !self.overall.desired.as_ref().is_some_and(|set| instance.is_in(set)) {
             Placement::Out
         } else if instance.is_overloaded() {
@@ -193,7 +193,7 @@ impl ServerStatus<'_> {
     pub fn is_unsteady(&self) -> bool {
         match self.placement {
             Placement::Kept => self.verdict != Verdict::Well,
-            Placement::Published | Placement::Backup | Placement::Held => self.strain.is_some(),
+            Placement::Published | Placement::Spare | Placement::Held => self.strain.is_some(),
             Placement::Out => false,
         }
     }

@@ -87,12 +87,12 @@ impl AppDecision {
         // `is_out` means that the application on a server should get no visitors.
         let hands_over = self.instance(primary).is_some_and(is_out);
 
-        // Look among the desired servers. If the primary hands over, also look among the *backups*, the healthy servers
+        // Look among the desired servers. If the primary hands over, also look among the *spares*, the healthy servers
         // that only `publish_max` keeps out of DNS.
         let desired = self.overall.desired.as_deref()?.iter();
-        let backups = if hands_over { &self.overall.backups[..] } else { &[] };
-        let backups = backups.iter().map(|(address, _)| address);
-        let mut servers = desired.chain(backups).filter_map(|address| self.instance(&address.node));
+        let spares = if hands_over { &self.overall.spares[..] } else { &[] };
+        let spares = spares.iter().map(|(address, _)| address);
+        let mut servers = desired.chain(spares).filter_map(|address| self.instance(&address.node));
         let standby = servers.find(|server| *server.node != *primary && !is_out(server))?;
 
         let is_read_only = self.has_read_only_standby && !self.instances.iter().any(takes_writes);

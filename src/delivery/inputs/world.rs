@@ -79,7 +79,7 @@ pub struct AppDecision {
     /// For each failed member that was probed: whether its public endpoint has answered the last probe.
     pub endpoint_answers: Vec<(Rc<str>, bool)>,
     /// Whether `publish_max` is set, so that healthy servers may be kept out of DNS.
-    pub has_backups: bool,
+    pub has_spares: bool,
     /// The site's spare capacity. It is only set for a large group.
     pub spares: Option<Spares>,
     /// The app's primary server. There is only one if `publish_max` is 1.

@@ -41,7 +41,7 @@ impl Cluster {
         self.now += TICK;
         for index in 0..NODES.len() {
             self.end_run(index, fail);
-            let mut scene = Scene { has_backups: true, ..Scene::new(sync_one()) };
+            let mut scene = Scene { has_spares: true, ..Scene::new(sync_one()) };
             scene.members = self.members(index);
             let Some(node) = self.nodes.get_mut(index).filter(|node| node.alive) else { continue };
             core::mem::swap(&mut scene.delivery, &mut node.delivery);

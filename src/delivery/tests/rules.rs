@@ -419,7 +419,7 @@ fn a_new_app_waits_until_every_node_with_the_handler_has_it() {
 
 #[test]
 fn a_pause_ends_when_a_peer_publishes_the_set() {
-    let mut scene = Scene { has_backups: true, ..settled_beside("i:0:-") };
+    let mut scene = Scene { has_spares: true, ..settled_beside("i:0:-") };
     scene.goal = Some(vec![1]);
     for _ in 0..3 {
         scene.run_for(secs(15));

@@ -104,7 +104,7 @@ impl Net {
     }
 
     fn look(&mut self, index: usize) {
-        let mut scene = Scene { has_backups: true, ..Scene::new(sync_one()) };
+        let mut scene = Scene { has_spares: true, ..Scene::new(sync_one()) };
         scene.members = (0..3)
             .map(|other| {
                 let mut member = member(NODES[other]);

@@ -5,8 +5,8 @@
 pub struct JoinError {
     /// The reason, worded for the operator.
     pub text: Box<str>,
-    /// The peer took the request, and then hung up or gave a wrong answer. memberlist does that if the request has a
-    /// wrong *label*, the prefix that keeps the traffic of different clusters apart.
+    /// The peer took the request, and then hung up or gave a wrong answer. memberlist does that if the request has a wrong
+    /// label, the prefix that keeps the traffic of different clusters apart.
     pub is_refusal: bool,
 }
 

@@ -1,38 +1,32 @@
 //! Finds the cluster, by contacting the servers in the setting `join` and the members from the state file.
 //!
 //! A *target* is an entry of `join`: an address or a host name. To join it is to exchange member lists with it over TCP.
-//! It is tried again whenever no member is known to run there. This file keeps the list of targets, and matches them with
-//! the members.
+//! It is tried again whenever no member is known to run there. This file keeps the list of targets, matches them with
+//! the members, and decides which attempts are due.
 //!
 //! - `target`, `results`: the state of one target, and what its attempts have shown
-//! - `schedule`: which attempts are due
 //! - `attempt`: one attempt to join a target
-//! - `lookup`: whether a host name means this node or other servers
-//! - `reply`: whether the peer's member list counts as a join
-//! - `rejoin`: contacts the members from the state file
 //! - `error`: why an attempt failed
 
 mod attempt;
 mod error;
-mod lookup;
-mod rejoin;
-mod reply;
 mod results;
-mod schedule;
 mod target;
 
 use core::net::SocketAddr;
+use core::time::Duration;
 
+use super::sync::SyncCause;
 use super::{Changeable, Config, Member, Membership, Target};
-use crate::time::Instant;
+use crate::limits;
+use crate::time::{Instant, earliest};
+use target::{Join, JoinPhase, LeadsTo};
+
+pub use attempt::THIS_MACHINE;
+pub(super) use attempt::{IS_SELF, is_own_name, other_addrs};
 pub use error::JoinError;
-pub use lookup::THIS_MACHINE;
-pub(super) use lookup::{is_own_name, other_addrs};
-pub(super) use reply::IS_SELF;
-use schedule::Schedule;
 pub use target::JoinEntry;
 pub(super) use target::RETRY_MIN;
-use target::{Join, LeadsTo};
 
 /// The servers that this node tries to contact.
 pub(super) struct Joins {
@@ -139,8 +133,7 @@ impl Membership {
     /// Whether every join target was reached at least once, and every running member from the state file has since been
     /// confirmed as alive, or has failed.
     pub fn is_joined(&self) -> bool {
-        !self.joins.targets.iter().any(Join::is_missing)
-            && !self.table.members().iter().any(rejoin::is_unheard)
+        !self.joins.targets.iter().any(Join::is_missing) && !self.table.members().iter().any(is_unheard)
     }
 
     /// Applies new settings. Existing join targets keep their state, and new ones are tried at once.
@@ -183,4 +176,121 @@ impl Membership {
 /// Returns whichever of `a` and `b` is known to run. If both or neither are, returns `a`, or `b` if `a` is `None`.
 fn prefer_running<'m>(a: Option<&'m Member>, b: Option<&'m Member>) -> Option<&'m Member> {
     a.into_iter().chain(b).find(|member| member.is_known_to_run()).or(a).or(b)
+}
+
+/// The most targets that wait for a retry without being paced.
+const UNPACED_MAX: usize = 8;
+/// The pause between two paced retries.
+const PACE: Duration = Duration::from_secs(10);
+
+/// What [`Membership::plan_attempts`] has found.
+#[derive(Default)]
+struct Schedule {
+    /// When the next attempt is due.
+    pub next_at: Option<Instant>,
+    /// The index of the only target that may be retried next. It is `None` unless the retries are paced.
+    next_retry: Option<usize>,
+    /// When the last retry began.
+    retried_at: Instant,
+}
+
+/// Decides which attempts to join a target are due.
+///
+/// Each target has its own time for the next attempt. But in a large cluster many servers may be missing, and every node
+/// would keep trying each of them. So a node that knows a peer *paces* its retries once there are many. Nothing is lost by
+/// that: a missing server joins by itself when it starts, and the pings of failed members end a network split.
+impl Joins {
+    /// When the next attempt on the target at `index` is due, if one is planned.
+    fn due_at(&self, index: usize) -> Option<Instant> {
+        let join = &self.targets[index];
+        let own_time = join.next_try()?;
+        match self.schedule.next_retry {
+            Some(next) if next == index => Some(own_time.max(self.schedule.retried_at + PACE)),
+            Some(_) if join.is_retry() => None,
+            _ => Some(own_time),
+        }
+    }
+}
+
+impl Membership {
+    /// Updates the schedule. Call it after a target has changed.
+    pub(in crate::membership) fn plan_attempts(&mut self) {
+        let targets = self.joins.targets.iter().enumerate();
+        let retries = targets.filter(|(_, join)| join.is_retry() && join.next_try().is_some());
+        let is_paced = retries.clone().count() > UNPACED_MAX && self.knows_somebody();
+        // The target that has been due for the longest goes first, so all take turns.
+        let first = retries.min_by_key(|(_, join)| join.next_try()).map(|(index, _)| index);
+
+        let joins = &mut self.joins;
+        joins.schedule.next_retry = if is_paced { first } else { None };
+        joins.schedule.next_at = earliest((0..joins.targets.len()).map(|index| joins.due_at(index)));
+    }
+
+    /// Starts an attempt for each target that is due, or postpones it if too many are running.
+    fn start_due_attempts(&mut self, now: Instant) {
+        if self.joins.schedule.next_at.is_none_or(|at| now < at) {
+            return;
+        }
+        let count = self.joins.targets.len();
+        let mut running =
+            self.joins.targets.iter().filter(|join| join.phase == JoinPhase::Exchanging).count();
+        // Start at a random target, or all nodes would ask the same servers, and dead ones would delay the rest.
+        let first = if count > limits::JOINS_MAX { self.rng.below(count) } else { 0 };
+
+        for index in (first..count).chain(0..first) {
+            if self.joins.due_at(index).is_none_or(|at| now < at) {
+                continue;
+            }
+            if self.joins.targets[index].is_retry() {
+                self.joins.schedule.retried_at = now;
+            }
+            if running < limits::JOINS_MAX {
+                self.start_attempt(now, index);
+            } else {
+                self.joins.targets[index].postpone(now);
+            }
+            if self.joins.targets[index].phase == JoinPhase::Exchanging {
+                running += 1;
+            }
+        }
+        self.plan_attempts();
+    }
+}
+
+/// How many members from the state file are contacted at once. One reply lists all the others.
+const REJOINS_AT_ONCE: usize = 2;
+
+/// After a restart, contacts the members that were running according to the state file.
+///
+/// Such a member is unheard until it answers or a peer reports it alive. This node exchanges member lists with two of them
+/// at a time, and tries each address once.
+impl Membership {
+    /// Contacts the first members. It does so once after the state file was restored, and nothing on later calls.
+    fn start_rejoining(&mut self, now: Instant) {
+        if self.joins.rejoin_at.is_some() {
+            self.joins.rejoin_at = None;
+            for _ in 0..REJOINS_AT_ONCE {
+                self.rejoin_next(now);
+            }
+        }
+    }
+
+    /// Contacts the next member that is still unheard.
+    pub(in crate::membership) fn rejoin_next(&mut self, now: Instant) {
+        if self.leaving.is_some() {
+            return;
+        }
+        // `restored` has the addresses from the state file that have not been tried yet.
+        while let Some(to) = self.joins.restored.pop() {
+            if self.table.members().iter().any(|member| member.addr == to && is_unheard(member)) {
+                self.push_pull(now, to, SyncCause::Restored);
+                return;
+            }
+        }
+    }
+}
+
+/// Whether the member was running according to the state file, and has not been heard since.
+fn is_unheard(member: &Member) -> bool {
+    !member.heard && member.state.is_running()
 }

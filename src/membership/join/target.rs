@@ -1,9 +1,9 @@
-//! One entry of the setting `join`, a *target*: where it leads, which member is there, and when to try it next.
+//! One entry of the setting `join`, a target: where it leads, which member is there, and when to try it next.
 //!
 //! Operators put the same `join` list on every server, so an entry may mean this node, a known member, or a server that
 //! is still missing. The difference matters, because the quorum rule counts the last kind as a missing voter.
 //!
-//! An *attempt* looks the name up, and then runs a *push/pull*, an exchange of member lists over TCP, with each address.
+//! An *attempt* looks the name up, and then runs a *push/pull* with each address.
 
 use core::net::SocketAddr;
 use core::time::Duration;

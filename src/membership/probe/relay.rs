@@ -1,7 +1,7 @@
 //! Indirect pings, which one member sends for another.
 //!
 //! If fra1 gets no ack from par1, it asks nyc1 to ping par1. nyc1 is then a *relay*, and fra1 the *requester*. The relay
-//! passes par1's ack on. If none comes, it sends a *nack*, which shows the requester that its own network works. This file
+//! passes par1's ack on. If none comes, it sends a nack, which shows the requester that its own network works. This file
 //! picks the relays for this node's pings, and acts as a relay for others.
 
 use core::net::SocketAddr;

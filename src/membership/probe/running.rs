@@ -1,7 +1,7 @@
-//! The state of the probe that is under way. `steps.rs` drives it.
+//! The state of the probe that is under way.
 //!
-//! A probe first pings its member directly. If no ack comes, it asks a few other members, the *relays*, to ping it too. A
-//! relay that gets no ack either replies with a *nack*, which shows that this node's own network works.
+//! A probe first pings its member directly. If no ack comes, it asks a few other members, the relays, to ping it too. A
+//! relay that gets no ack either replies with a nack, which shows that this node's own network works.
 
 use core::net::SocketAddr;
 use std::rc::Rc;
@@ -13,8 +13,7 @@ use crate::time::Instant;
 pub(in crate::membership) struct RunningProbe {
     pub node: Rc<str>,
     pub addr: SocketAddr,
-    /// The member's *incarnation* when the probe began, which is the counter that orders the messages about it. If the
-    /// probe fails, the suspicion normally carries this number.
+    /// The member's incarnation when the probe began. If the probe fails, the suspicion normally carries this number.
     pub incarnation: u32,
     /// The sequence number of the direct ping and of the TCP ping. An ack repeats it.
     pub seq: u32,

@@ -1,7 +1,7 @@
 //! Recognises the events or queries of Serf that this node has already seen, and queues the new ones for gossip.
 //!
-//! Each message has a *Lamport time* (`ltime`), a counter that every node keeps above all values that it has seen. The
-//! time and an id identify the message. Only the newest messages are remembered, and all older ones count as seen.
+//! Each message has a Lamport time (`ltime`). The time and an id identify the message. Only the newest messages are
+//! remembered, and all older ones count as seen.
 
 use crate::limits;
 use crate::membership::dissemination::Broadcasts;

@@ -1,31 +1,24 @@
-//! Push/pull: two nodes send each other their whole member list, the *table*, over TCP. This file decides when.
+//! Push/pull: two nodes send each other their whole member list, the table, over TCP. This file decides when, and takes the result.
 //!
 //! Gossip may lose messages, so each node does that regularly with a random member. It also does so when it notices that it
 //! has missed something, and to join a cluster.
 //!
-//! - `cause`: why an exchange was started
-//! - `encode`: the table that we send
-//! - `merge`: applies the peer's table to ours
-//! - `failed`: what we learn from the peer's entries for failed members
-//! - `outcome`: reports the result of an exchange that we have started
-//! - `long_tags`: the tags that are too long for gossip, and travel only here
+//! `merge` encodes the table that we send, and applies the peer's.
 
-mod cause;
-mod encode;
-mod failed;
-mod long_tags;
 mod merge;
-mod outcome;
 
 use core::net::SocketAddr;
 use core::time::Duration;
 
+use super::join::JoinError;
 use super::rate_limit::ask_now;
-use super::{Membership, State};
+use super::wire_addr::WireAddr;
+use super::{Event, Member, Membership, State, TryId};
+use crate::limits;
 use crate::rng::Rng;
 use crate::time::Instant;
+use crate::wire::stream::{NodeState, PushPull, WireState};
 use crate::wire::{Claim, Ping};
-pub(super) use cause::{Exchange, SyncCause};
 
 /// The latest time after the start for the first periodic push/pull. It comes at a random time between a quarter of
 /// this and all of it, so after 5 to 20 s.
@@ -137,6 +130,202 @@ impl Membership {
 fn push_pull_scale(interval: Duration, members: usize) -> Duration {
     const SCALE_FROM: usize = 32;
     interval * (members.max(SCALE_FROM).next_power_of_two().ilog2() - SCALE_FROM.ilog2() + 1)
+}
+
+/// Why tables are exchanged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::membership) enum SyncCause {
+    /// To bring our table and a member's into agreement.
+    Member,
+    /// A second exchange with the same peer, right after the first. It fetches the peer's denial if the first has told
+    /// it that it is suspected. Or it brings the peer the many members that it lacked, or those of our tags that are
+    /// too long for gossip.
+    FollowUp,
+    /// To join the entry of the setting `join` that has this index.
+    Target(usize),
+    /// For `picored join`.
+    Operator(TryId),
+    /// To rejoin a member from the state file.
+    Restored,
+}
+
+/// Why two nodes exchange their member lists. Such an exchange is called a *push/pull*.
+///
+/// The cause stays with the TCP connection, and decides who is told of the result.
+impl SyncCause {
+    pub fn is_join(self) -> bool {
+        !matches!(self, Self::Member | Self::FollowUp)
+    }
+}
+
+/// One half of a push/pull.
+#[derive(Clone, Copy)]
+pub(in crate::membership) enum Exchange<'a> {
+    /// The table that this node sends when it starts an exchange.
+    Request(SyncCause),
+    /// The reply to a peer that has sent this table.
+    Reply(&'a PushPull<'a>),
+}
+
+/// Ends a *push/pull* that this node has started.
+///
+/// `streams` calls this with the peer's table or with an error. The result goes to the code that asked for the exchange,
+/// and to the log.
+impl Membership {
+    /// Handles the peer's reply.
+    pub(in crate::membership) fn push_pull_answered(
+        &mut self,
+        now: Instant,
+        peer: SocketAddr,
+        cause: SyncCause,
+        table: &PushPull<'_>,
+    ) {
+        // If the reply shows that we have connected to ourselves, that address is not tried again.
+        self.note_own_address(cause, peer, table);
+        let error = match self.merge(now, table, Some(peer)) {
+            // Even a merged table may not count as a join, for example if the peer has the name of another member.
+            Ok(()) => self.join_error(cause, peer, table).map(Box::from),
+            Err(error) => Some(error),
+        };
+
+        if error.is_none() && self.needs_follow_up(peer, cause, table) {
+            self.push_pull(now, peer, SyncCause::FollowUp);
+        }
+        self.push_pull_done(now, peer, cause, error.as_deref().map(JoinError::new));
+    }
+
+    /// Whether a second exchange with `peer` must follow at once.
+    fn needs_follow_up(&self, peer: SocketAddr, cause: SyncCause, table: &PushPull<'_>) -> bool {
+        if cause == SyncCause::FollowUp {
+            return false;
+        }
+        // The peer is a suspect. It has sent its reply before it read in our table that it is suspected. So its denial
+        // is not in this reply, and its gossip may not reach anybody. The second exchange fetches the denial.
+        if self.members().any(|m| m.addr == peer && m.state == State::Suspect) {
+            return true;
+        }
+        // This node may be joining two clusters at once. Its request may then be from before it got the first cluster's
+        // table, which it does not gossip. The second exchange brings that table to the other cluster.
+        let alive_there = table.nodes.iter().filter(|node| node.state == WireState::Alive).count();
+        if cause.is_join() && self.table.count_running() >= alive_there + LARGE_TABLE {
+            return true;
+        }
+        // A routine exchange (`Member`) does not carry our tags that are too long for gossip. If the peer lacks them,
+        // the second exchange brings them, because a firewall may keep the peer from fetching them.
+        cause == SyncCause::Member && self.peer_lacks_own_long_tags(table)
+    }
+
+    /// Reports the result of an exchange, with or without a reply.
+    pub(in crate::membership) fn push_pull_done(
+        &mut self,
+        now: Instant,
+        peer: SocketAddr,
+        cause: SyncCause,
+        error: Option<JoinError>,
+    ) {
+        match cause {
+            SyncCause::Member | SyncCause::FollowUp => {}
+            // An entry of the setting `join`. `target_tried` reports the result itself.
+            SyncCause::Target(index) => return self.target_tried(now, index, peer, error),
+            // A member from the state file. The next one is contacted, whatever the result.
+            SyncCause::Restored => {
+                self.rejoin_next(now);
+                if error.is_some() {
+                    return; // The member from the state file may have been gone for long, so this is not logged.
+                }
+                self.announce_first_join();
+            }
+            SyncCause::Operator(id) => {
+                self.operator_join_tried(now, id, error.clone().map(|error| error.text));
+                if error.is_some() {
+                    return; // Only the operator gets the error.
+                }
+            }
+        }
+        let join = cause.is_join();
+        self.events.push_back(Event::Synced { addr: peer, join, error: error.map(|error| error.text) });
+    }
+}
+
+/// Learns from the entries for failed members in a peer's member list. memberlist, the Go library whose protocol
+/// picored speaks, ignores such an entry unless it has the member as running.
+///
+/// picored needs them. A node that joins after par1 has failed must still know of par1, to count its vote and to remove its
+/// address from DNS. Of two entries for a member, the one with the higher incarnation is the newer. `meta` is a member's
+/// encoded tags.
+impl Membership {
+    /// Merges an entry that lists `node` as failed.
+    fn merge_failed(&mut self, now: Instant, node: &NodeState<'_>) {
+        self.take_later_failure(now, node);
+        self.take_last_tags(now, node);
+        // A member that was removed from our list recently is not added again.
+        if !self.is_forgotten(now, node.name) {
+            self.add_failed(now, node);
+        }
+    }
+
+    /// Adds the member if it is unknown.
+    fn add_failed(&mut self, now: Instant, node: &NodeState<'_>) {
+        let Some(mut member) = self.unheard_member(now, &node.as_alive()) else { return };
+        if self.table.members().len() >= limits::MEMBERS_MAX {
+            return self.refuse_member(node.name);
+        }
+        // An intent is a member's announcement that it joins or leaves on purpose. It may have arrived before this entry.
+        if let Some(early) = self.serf.take_early_intent(now, node.name) {
+            member.set_intent(early.intent);
+        }
+
+        // As in Serf, a dead member that had announced that it leaves has not failed.
+        let has_failed = !member.intent_leaves;
+        member.state = if has_failed { State::Dead } else { State::Left };
+        self.table.insert(member, &mut self.rng);
+        self.joins.needs_review = true;
+        if has_failed {
+            self.events.push_back(Event::FoundFailed { node: node.name.into() });
+        }
+    }
+
+    /// Turns a member that has left into a failed one, if the peer's entry is newer. The member must then have returned
+    /// and failed while this node was away. The difference matters: unlike a member that has left, a failed one keeps
+    /// its vote and may still serve visitors.
+    fn take_later_failure(&mut self, now: Instant, node: &NodeState<'_>) {
+        let Some(member) = self.table.get_mut(node.name) else { return };
+        // `said_goodbye` means that the member has itself told us that it leaves.
+        let has_left = member.state == State::Left && member.said_goodbye;
+        if !has_left || !has_same_address(node, member) || node.incarnation <= member.incarnation {
+            return;
+        }
+
+        member.set_state(now, State::Dead);
+        member.incarnation = node.incarnation;
+        member.said_goodbye = false;
+        self.joins.needs_review = true;
+        self.events.push_back(Event::FoundFailed { node: node.name.into() });
+    }
+
+    /// Adopts newer tags of a failed member. Its last update, such as entering maintenance, may have reached only
+    /// the peer, and all nodes must count it the same way.
+    fn take_last_tags(&mut self, now: Instant, node: &NodeState<'_>) {
+        let Some(member) = self.table.get_mut(node.name) else { return };
+        if member.state != State::Dead || !has_same_address(node, member) {
+            return;
+        }
+        let has_newer_tags = node.incarnation > member.meta_incarnation && *node.meta != *member.meta;
+        if !has_newer_tags || node.meta.len() > limits::META_MAX {
+            return;
+        }
+
+        // `false`: the member has not kept running since its old tags, so they must not be relied on.
+        member.set_meta(now, node.meta, false);
+        member.meta_incarnation = node.incarnation;
+        member.incarnation = member.incarnation.max(node.incarnation);
+        self.joins.needs_review = true;
+        self.events.push_back(Event::LastTags { node: node.name.into() });
+    }
+}
+
+fn has_same_address(node: &NodeState<'_>, member: &Member) -> bool {
+    WireAddr::parse(node.addr, node.port) == Some(member.wire_addr())
 }
 
 #[cfg(test)]

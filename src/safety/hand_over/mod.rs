@@ -7,16 +7,17 @@
 //! `fitness` says which servers can take visitors or writes, and `takers` puts them in order.
 
 mod fitness;
-mod takers;
+pub mod takers;
 
 use core::time::Duration;
 
+use super::ranking::{Instance, Verdict};
 use super::{AppPolicy, Decision};
 use crate::check::{AppState, Findings};
 use crate::encoding::names::names;
-use crate::safety::ranking::{Instance, Verdict};
-pub use fitness::{is_out, is_primary, refuses_writes, takes_over, takes_writes};
 use takers::main_server;
+
+pub use fitness::{is_out, is_primary, refuses_writes, takes_over, takes_writes};
 pub use takers::{is_trusted_with_reads, takers};
 
 names! {

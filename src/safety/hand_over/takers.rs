@@ -1,5 +1,5 @@
 //! Lists the servers to which a web server may pass its visitors, its *takers*, in the order in which it tries them. On a
-//! site that publishes one server at a time, that *main* server comes first.
+//! site that publishes one server at a time, that main server comes first.
 
 use super::fitness::{is_out, takes_over, takes_writes};
 use crate::safety::ranking::position::Stage;
@@ -16,10 +16,10 @@ pub fn takers<'a>(
 ) -> Vec<&'a str> {
     // First comes the primary that takes writes, or else the main server.
     let first = all.iter().find(|other| takes_writes(other)).or_else(|| main_server(all, policy, decision));
-    // Then come the servers that should be in DNS, and then the *backups*, which only `publish_max` keeps out of it.
+    // Then come the servers that should be in DNS, and then the spares.
     let desired = decision.desired.iter().flat_map(|set| set.iter());
     let ranked =
-        desired.chain(decision.backups.iter().map(|(address, _)| address)).map(|address| &address.node);
+        desired.chain(decision.spares.iter().map(|(address, _)| address)).map(|address| &address.node);
 
     let is_taker =
         |other: &Instance| takes_over(other, server) || (takes_writes(other) && other.node != server.node);

@@ -1,55 +1,42 @@
 //! Decides who is in DNS. For each app, every pass makes these steps:
 //!
-//! 1. `facts` builds the list of servers from their tags and this node's probes. `announced` reads each `instance`, and
-//!    `judgement` gives it a verdict. `untagged` keeps servers that announce no state.
+//! 1. `facts` builds the list of servers from their tags and this node's probes. `instance` gives each its verdict.
 //! 2. `../standing/` decides whether this server announces `up`. The agent calls it separately, with the result of step 3.
-//! 3. `site` judges how the whole site is, and `own_need` how much it needs this server. `unexpected` and `recall` are
-//!    special cases.
-//! 4. `choice` chooses the addresses with `server_choice` and `min_up`, and `publish` and `job_choice` repeat that for each
-//!    job.
+//! 3. `site` judges how the whole site is, and how much it needs this server.
+//! 4. `choice` chooses the addresses with `min_up` and `publish_limit`, and `publish` repeats that for each job.
 //!
 //! Each special case is marked with the word "Case" and its name. Under that name, `scripts/dev/mutants` breaks the
 //! case on purpose, to prove that a test notices.
 
-mod announced;
-pub mod backup;
-mod best_rank;
 pub(super) mod choice;
 mod facts;
 mod instance;
-mod job_choice;
-mod judgement;
 mod min_up;
 mod need;
 mod outage;
-mod own_need;
 pub mod position;
 mod primary;
 mod publish;
-mod recall;
-mod server_choice;
+pub mod publish_limit;
 pub mod site;
 pub mod steadiness;
 pub mod tags;
-mod unexpected;
-mod untagged;
 mod verdict;
 
 use std::rc::Rc;
-
-pub use facts::Probed;
-pub use instance::{Fault, Instance, Probe, Untried};
-pub use outage::OutageSigns;
-pub use publish::{Job, Scope};
-use site::{Need, SiteState};
-pub use untagged::ROLLOUT_TIME;
-pub use verdict::{Rank, Verdict};
 
 use super::max_remove::RemovalHistory;
 use super::voters::Voters;
 use super::{Address, Addresses, AppPolicy, Config, Decision, Reason};
 use crate::membership::{Member, Membership};
 use crate::time::{Instant, earliest};
+use site::{Need, SiteState};
+
+pub use facts::{Probed, ROLLOUT_TIME};
+pub use instance::{Fault, Instance, Probe, Untried};
+pub use outage::OutageSigns;
+pub use publish::{Job, Scope};
+pub use verdict::{Rank, Verdict};
 
 /// Everything that one pass knows about an app.
 pub struct Ranking<'a> {

@@ -1,5 +1,5 @@
 //! The types with which the ranking says how a site is, and how much it needs one server. A server that is slow, flaky
-//! or an old copy is published only while the site needs it. `site.rs` and `own_need.rs` compute these values.
+//! or an old copy is published only while the site needs it. `site.rs` computes these values.
 //!
 //! The functions at the end say whether other servers can take over one server's visitors.
 

@@ -2,7 +2,7 @@
 //! and DNS must not shrink to the one that is last to fail or first to pass: that one could not carry all visitors.
 //!
 //! So each server announces the result of its last check. The others then check at once ([`OutageSigns`]), and a published
-//! server is not removed too early ([`Chooser::stays_in_outage`]). `best_rank.rs` takes over once no server is up.
+//! server is not removed too early ([`Chooser::stays_in_outage`]). `min_up.rs` takes over once no server is up.
 
 use core::time::Duration;
 
@@ -111,8 +111,8 @@ impl Chooser<'_> {
         self.instances.iter().any(|server| self.counts_as_up(server))
     }
 
-    /// Whether a server is up and *sound*, with a better verdict than `server`. A sound server is well, and its last
-    /// check has neither failed nor been slow.
+    /// Whether a server is up and sound, with a better verdict than `server`. A sound server is well, and its last check
+    /// has neither failed nor been slow.
     fn has_better_server_than(&self, server: &Instance) -> bool {
         let mut up = self.instances.iter().filter(|other| self.counts_as_up(other));
         up.any(|other| other.is_sound() && other.reported_verdict() < server.verdict())

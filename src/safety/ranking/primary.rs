@@ -52,7 +52,7 @@ impl Ranking<'_> {
         // first shared job has published (`shared_set`) becomes the primary.
         let is_present =
             |node: &str| servers.iter().any(|server| *server.node == *node && server.member != State::Left);
-        let earlier = memory.primary.clone().filter(|node| is_present(node) && !decision.is_backup(node));
+        let earlier = memory.primary.clone().filter(|node| is_present(node) && !decision.is_spare(node));
         earlier.or_else(|| Some(self.shared_set?.first()?.node.clone()))
     }
 }

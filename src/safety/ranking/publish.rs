@@ -1,13 +1,16 @@
-//! Makes the decision for each job of an app. `job_choice.rs` chooses the addresses, and two rules may then hold a removal
+//! Makes the decision for each job of an app. `choice.rs` chooses the addresses, and two rules may then hold a removal
 //! back. The stranger rule keeps servers that this node has never seen alive. max_remove limits the share of addresses
 //! that go within five minutes.
 
+use super::choice::{Chooser, decide, withdrawal};
 use super::instance::Instance;
+use super::outage::LastOutage;
+use super::position::Stage;
 use super::{Memory, Ranking};
 use crate::membership::State;
-use crate::safety::Decision;
-use crate::safety::addresses::{Address, Addresses, union};
+use crate::safety::addresses::{self, Address, Addresses, union};
 use crate::safety::stranger::{self, AddressOwner};
+use crate::safety::{Decision, Reason};
 use crate::time::earliest;
 
 /// One handler's job for the app.
@@ -54,11 +57,11 @@ impl Ranking<'_> {
             self.keep_strangers(servers, job, &mut decision);
 
             // Apply max_remove. `sync --force` skips it, which also clears the history. So does an app with
-            // `publish_max` (`policy.backup`), because the switch from one server to the next must not be delayed. The
+            // `publish_max` (`policy.publish_limit`), because the switch from one server to the next must not be delayed. The
             // addresses of forgotten members do not count.
             if let Some(percent) = self.config.max_remove
                 && !job.is_forced
-                && self.policy.backup.is_none()
+                && self.policy.publish_limit.is_none()
                 && let Some(published) = self.without_forgotten(servers, job.published.clone())
             {
                 let published = self.of_all_nodes(job.scope, published, &decision);
@@ -135,9 +138,144 @@ fn combine(first: Decision, second: Decision) -> Decision {
         desired,
         guard,
         held,
-        backups: first.backups,
-        backup_nodes: first.backup_nodes,
+        spares: first.spares,
+        spare_nodes: first.spare_nodes,
         until,
         withdrawal: None,
+    }
+}
+
+/// Prepares the choice of addresses for one job, and calls it (`choice.rs`). It finds the set that counts as published,
+/// leaves out the servers that must never be published, and makes no choice at all while this node knows too little.
+///
+/// `policy.publish_limit` is set if the app has `publish_max`, the limit on the number of published servers.
+impl Ranking<'_> {
+    /// The decision for `job`, before the limits on removals. If `job` is `None`, the decision is
+    /// used only for reports.
+    pub(super) fn choose(&self, servers: &[Instance], memory: &Memory, job: Option<&Job<'_>>) -> Decision {
+        let published = self.without_forgotten(servers, self.assumed_published(servers, job));
+        // The servers that have only private addresses, while others have public ones.
+        let private = self.private_servers(servers, published.as_deref().unwrap_or_default());
+        // Case `barred`: no rule publishes a server with old data, or a standby that may accept writes.
+        let is_eligible = |server: &&Instance| !server.is_barred() && !private.contains(server);
+        // The list is copied only if some server must be left out.
+        let eligible: Vec<Instance>;
+        let instances = if servers.iter().all(|server| is_eligible(&server)) {
+            servers
+        } else {
+            eligible = servers.iter().filter(is_eligible).cloned().collect();
+            &eligible
+        };
+
+        if let Some(reason) = self.reason_to_wait(servers, instances, published.is_some(), job) {
+            return Decision { guard: Some(reason), ..Decision::default() };
+        }
+
+        let chooser = Chooser {
+            now: self.now,
+            instances,
+            published: published.as_deref(),
+            incumbents: self.incumbents.as_deref().unwrap_or_default(),
+            policy: self.policy,
+            node_down_after: self.config.node_down_after,
+            has_majority: self.has_majority,
+            recalled: &memory.recalled,
+            follows_outage: memory.outage != LastOutage::LongAgo,
+        };
+        let mut decision = decide(&chooser);
+        if decision.desired == published {
+            decision.desired.clone_from(&published); // shares the allocation
+        }
+        if self.may_withdraw
+            && let Some(job) = job
+        {
+            // `withdraw_self` lets a node without quorum remove its own addresses. It subtracts them from the addresses
+            // that are certainly published. If it also kept those that only may be published, two nodes that withdraw
+            // at once would keep adding each other again.
+            decision.withdrawal =
+                withdrawal(&Chooser { published: job.published.as_deref(), ..chooser }, self.me);
+        }
+        hold_private(&mut decision, &private);
+        decision
+    }
+
+    /// Why no set can be chosen yet. `eligible` are those of the `servers` that may be published.
+    fn reason_to_wait(
+        &self,
+        servers: &[Instance],
+        eligible: &[Instance],
+        is_published_known: bool,
+        job: Option<&Job<'_>>,
+    ) -> Option<Reason> {
+        // This server is a primary that has booted, and has not heard its standbys since. One of them may have been
+        // promoted. This server knows only what was published before its boot, and would just publish itself again.
+        if servers.iter().any(|server| *server.node == *self.me && server.stage == Stage::Unheard) {
+            return Some(Reason::UnheardStandby);
+        }
+
+        // Case `first-results`: nothing is published for the first time until every running server has a check result.
+        // The operator's `picored sync` (`is_manual`) does not wait.
+        let awaits_checks = !is_published_known && !job.is_some_and(|job| job.is_manual);
+        if !awaits_checks {
+            return None;
+        }
+        let starting = eligible.iter().find(|server| server.awaits_check())?;
+        Some(Reason::NoFirstResult { node: starting.node.clone() })
+    }
+
+    /// The set that a decision assumes to be published. For a job, it has all addresses that the job may have
+    /// published. Without a job, it is the last desired set (`self.last`).
+    ///
+    /// Case `backup-agreement`: with `publish_max`, nodes that each publish only their own addresses must agree on
+    /// which servers are chosen. But a server that returns does not know that it was away. The others would make it
+    /// wait for `hold_up`, and it would not wait itself. So all nodes assume that every server that is up and reachable
+    /// is published, and then none waits.
+    fn assumed_published(&self, servers: &[Instance], job: Option<&Job<'_>>) -> Option<Addresses> {
+        match job {
+            None if self.policy.publish_limit.is_some() => Some(good_addresses(servers).into()),
+            None => self.last.clone(),
+            // Such a job knows only whether this server is published. The last desired set adds the other chosen
+            // servers, so that one of them keeps its place while its picored restarts.
+            Some(job) if job.scope == Scope::OwnAddresses && self.policy.publish_limit.is_some() => {
+                let before =
+                    self.last.clone().or(job.possibly_published.clone().filter(|set| !set.is_empty()))?;
+                Some(union(&good_addresses(servers), &before).into())
+            }
+            Some(job) => job.possibly_published.clone(),
+        }
+    }
+
+    /// Case `min-up-forgotten`: returns `set` without the addresses of nodes that were taken off the member list, as by
+    /// `picored forget`, so that no rule keeps them. An address stays if another server has it now.
+    pub(super) fn without_forgotten(
+        &self,
+        servers: &[Instance],
+        set: Option<Addresses>,
+    ) -> Option<Addresses> {
+        let stays = |address: &Address| {
+            !self.membership.is_forgotten(self.now, &address.node)
+                || servers.iter().any(|other| other.addrs.contains(&address.addr))
+        };
+        let set = set?;
+        Some(if set.iter().all(stays) {
+            set
+        } else {
+            set.iter().filter(|address| stays(address)).cloned().collect()
+        })
+    }
+}
+
+/// The addresses of the servers that are up, and that no other node has found silent or unreachable.
+fn good_addresses(servers: &[Instance]) -> Vec<Address> {
+    let good = servers.iter().filter(|server| server.is_good());
+    addresses::sorted(good.flat_map(Instance::addresses).collect())
+}
+
+/// Explains why healthy instances with a private address are left out.
+fn hold_private(decision: &mut Decision, private: &[&Instance]) {
+    for instance in private.iter().filter(|instance| instance.is_good()) {
+        let reason = Reason::PrivateAddress { node: instance.node.clone() };
+        decision.held.extend(instance.addresses().map(|address| (address, reason.clone())));
+        decision.guard.get_or_insert(reason);
     }
 }

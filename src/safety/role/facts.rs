@@ -2,8 +2,8 @@
 //! has what one pass knows about the configuration and the other servers.
 
 use crate::membership::{Member, Membership};
-use crate::safety::ranking::backup::Copying;
 use crate::safety::ranking::position::{self, Position};
+use crate::safety::ranking::publish_limit::Copying;
 use crate::time::Instant;
 
 /// The input of [`super::Role::update`], which each pass collects.

@@ -1,5 +1,5 @@
 //! What the state file keeps of this server's role as the primary or a standby of an app. The field names are part of the
-//! file's format. A standby is *called* when the configuration asks for its promotion.
+//! file's format. A standby is called when the configuration asks for its promotion.
 
 use std::rc::Rc;
 

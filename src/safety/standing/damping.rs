@@ -2,7 +2,7 @@
 //! only because it carries its share of the load.
 //!
 //! For example, a slow server enters during a traffic spike, and the others recover. It then remains for a *stay* of 15
-//! minutes. If it is needed again within `calm_time` after leaving, that is a *relapse*, and its next stay lasts 4 hours.
+//! minutes. If it is needed again within `calm_time` after leaving, that is a relapse, and its next stay lasts 4 hours.
 //! `calm_time` is how long the checks must pass until their failures are forgotten: 5 minutes by default.
 
 use core::time::Duration;
@@ -15,14 +15,14 @@ const STAY: u32 = 3;
 /// default.
 const STAY_AFTER_RELAPSE: u32 = 48;
 
-/// Whether an *impaired* server (slow, flaky or outdated) is *in*, and for how long it remains so. A server that is in
+/// Whether an impaired server (slow, flaky or outdated) is in, and for how long it remains so. A server that is in
 /// announces `up`, and so asks to be published.
 #[derive(Default)]
 pub struct Damping {
     is_in: bool,
     /// The server is needed now, and there are signs of load.
     carries_load: bool,
-    /// The end of the *stay*: the time for which the server remains in after load has last needed it.
+    /// The end of the stay: the time for which the server remains in after load has last needed it.
     stays_until: Option<Instant>,
     /// The end of the time in which a new need shows that the server has left too early.
     relapse_until: Option<Instant>,
@@ -38,7 +38,7 @@ pub(super) enum Demand {
     /// The server stays in if it is in, and out if it is out.
     Indifferent,
     /// The server is not needed, and leaves when its stay is over.
-    Spare,
+    Unneeded,
     /// The server passes its checks and gets visitors while the site is overloaded. It stops being kept in at once, so
     /// that its checks alone decide. The visitors will show whether it is really well.
     Trial,
@@ -63,16 +63,16 @@ impl Damping {
 
     /// Follows the site's demand. `is_load` is true if some server is under strain. The server gets a stay only if that
     /// was so when it was last needed. If it was needed for another reason, such as a dead server, it leaves as soon as
-    /// it is spare.
+    /// it is unneeded.
     pub(super) fn update(&mut self, now: Instant, demand: Demand, is_load: bool, calm_time: Duration) {
         match demand {
             Demand::Needed => self.enter(now, is_load),
-            Demand::Indifferent | Demand::Spare | Demand::Trial => self.begin_stay(now, calm_time),
+            Demand::Indifferent | Demand::Unneeded | Demand::Trial => self.begin_stay(now, calm_time),
             Demand::Void => *self = Self { relapse_until: self.relapse_until, ..Self::default() },
         }
         self.stays_until = self.stays_until.filter(|until| *until > now);
 
-        let leaves = demand == Demand::Trial || (demand == Demand::Spare && self.stays_until.is_none());
+        let leaves = demand == Demand::Trial || (demand == Demand::Unneeded && self.stays_until.is_none());
         if self.is_in && leaves {
             *self = Self { relapse_until: Some(now + calm_time), ..Self::default() };
         }

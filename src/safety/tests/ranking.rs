@@ -6,7 +6,7 @@
 use super::*;
 use crate::check::attempt::Unexpected;
 use crate::membership::Membership;
-use crate::safety::ranking::backup::Backup;
+use crate::safety::ranking::publish_limit::PublishLimit;
 use crate::safety::ranking::site::OtherAnswers::{Better, NoBetter, Undecided};
 use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::{Job, Memory, OutageSigns, Probed, Ranked, Ranking, Scope};
@@ -48,7 +48,7 @@ fn node() -> Node {
 
 fn with_primary() -> Node {
     let mut node = node();
-    node.policy.backup = Some(Backup::new(1, vec!["n1".into()]).into());
+    node.policy.publish_limit = Some(PublishLimit::new(1, vec!["n1".into()]).into());
     node
 }
 

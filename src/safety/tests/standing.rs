@@ -131,14 +131,14 @@ fn a_kept_server_stays_while_it_passes_between_its_failures() {
 
 #[test]
 fn passes_without_visitors_do_not_make_a_backup_well_during_an_overload() {
-    for is_backup in [false, true] {
+    for is_spare in [false, true] {
         let mut server = Server::new(strained());
         assert!(server.is_in(0, OVERLOAD));
 
-        server.is_unpublished = is_backup;
+        server.is_unpublished = is_spare;
         server.checks = Findings { state: AppState::Up, still_answers: true, ..Findings::default() };
         for (minute, need, is_impaired) in
-            [(6, LOADED_PLACES, is_backup), (10, NONE, is_backup), (11, NONE, false)]
+            [(6, LOADED_PLACES, is_spare), (10, NONE, is_spare), (11, NONE, false)]
         {
             server.is_in(minute, need);
             assert_eq!(server.standing.despite_failures.is_in(), is_impaired, "{minute}");

@@ -3,7 +3,7 @@
 //! An HTTPS request needs a child process. So a probe first makes a plain connection to the port, and requests the page
 //! only if that succeeds.
 //!
-//! A *probe* tests whether a witness or another node's app answers, and may need several connections.
+//! A probe tests whether a witness or another node's app answers, and may need several connections.
 
 use std::collections::VecDeque;
 

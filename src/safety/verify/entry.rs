@@ -15,7 +15,7 @@ use crate::time::Instant;
 /// How long a failed probe must have waited to count as timed out.
 ///
 /// When several sites on one port of a server time out, the port's other sites get that result too, to save their
-/// waiting (`ports.rs`). A quicker failure causes no such wait, so it is not shared.
+/// waiting. A quicker failure causes no such wait, so it is not shared.
 const TIMED_OUT_AFTER: Duration = Duration::from_secs(1);
 
 /// One endpoint, with its results so far and its next or running probe.

@@ -11,7 +11,7 @@ use super::caller::release_number;
 use super::turn::Lease;
 use crate::check::AppState;
 use crate::control::{Lapse, NOT_SERVED, Override, Request, Status, TurnKept, Why};
-use crate::safety::copies::CopyState;
+use crate::safety::versions::VersionState;
 use crate::tools::client::{Failure, reply_to};
 
 /// The reason why the turn cannot go on yet, or `None` if it can.
@@ -69,7 +69,7 @@ impl TurnClient<'_> {
             |name: &String| overrides.iter().any(|entry| entry.was_down && entry.app.as_ref() == Some(name));
         apps.retain(|app| {
             // An old copy is shown as down only because it is kept out of DNS, so it counts as working.
-            let is_old_copy = app.copy == Some(CopyState::KeptOut.into());
+            let is_old_copy = app.copy == Some(VersionState::KeptOut.into());
             let works = app.state != NOT_SERVED && (app.state != AppState::Down || is_old_copy);
             self.covers(&app.name) && works && !was_down(&app.name)
         });

@@ -11,7 +11,7 @@ use std::path::Path;
 use crate::agent::AppConfig;
 use crate::config::data::Data;
 use crate::config::{Config, Problem};
-use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::publish_limit::Copying;
 use crate::text::alike;
 
 /// An entry of one app's `copy` whose data an earlier app lists too.

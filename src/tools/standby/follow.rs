@@ -21,7 +21,7 @@ use crate::config::data::Data;
 use crate::control::Role;
 use crate::control::copy::CopyStep;
 use crate::driver::disk::files;
-use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::publish_limit::Copying;
 use crate::text::duration;
 use crate::tools::host::program;
 

@@ -57,7 +57,7 @@ use crate::config::Config;
 use crate::control::copy::CopyStep;
 use crate::driver::os::console::{print, print_or_fail};
 use crate::driver::os::exit;
-use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::publish_limit::Copying;
 use crate::text::{typed, visible};
 use crate::tools::host::terminal;
 use crate::tools::roster;

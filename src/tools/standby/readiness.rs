@@ -15,7 +15,7 @@ use super::{disk, promotion, sshd};
 use crate::config::Config;
 use crate::config::data::Data;
 use crate::control::Role;
-use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::publish_limit::Copying;
 use crate::tools::host::program;
 
 /// One result of the tests, with its text. Only `Fail` stops a set-up.

@@ -17,7 +17,7 @@ use super::record;
 use super::site::{FOLDER, Say, StandbyApp};
 use crate::config::Config;
 use crate::control::Role;
-use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::publish_limit::Copying;
 use crate::tools::host::sandbox;
 
 /// The longest wait for a daemon that has just started to learn the cluster (to *settle*), and to hear from the

@@ -13,7 +13,7 @@ use crate::agent::VERSION;
 use crate::config::Config;
 use crate::config::data::Data;
 use crate::safety::AppPolicy;
-use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::publish_limit::Copying;
 use crate::text::shortened;
 
 /// The folder of the copy's own files. It has the SSH key, and a folder for each app in `apps`.

@@ -5,7 +5,7 @@
 //! turn instead, just before the command (`release/`).
 //!
 //! The *command* is what `maint run` executes in a turn, such as a script that installs the code and migrates the database.
-//! `CopyState` is about the site's code, and not about the copy of its data. `role.has_writes` means that the primary takes
+//! `VersionState` is about the site's code, and not about the copy of its data. `role.has_writes` means that the primary takes
 //! writes, and `role.is_called` that this server is about to be promoted.
 
 use std::path::Path;
@@ -14,8 +14,8 @@ use super::site::StandbyApp;
 use crate::config::Config;
 use crate::control::{Member, Role};
 use crate::delivery::inputs::turn_tag::{Stage, TurnTag};
-use crate::safety::copies::CopyState;
-use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::publish_limit::Copying;
+use crate::safety::versions::VersionState;
 use crate::tags::Name;
 
 /// What a standby does about one app's data before the command of its turn.
@@ -46,7 +46,7 @@ struct ReleaseFacts {
     /// The stage of the primary's turn, if it has one for this app.
     primary_turn: Option<Stage>,
     /// How the primary's code compares with that of the other servers.
-    primary_code: CopyState,
+    primary_code: VersionState,
     /// The stage of this server's turn, if it has one for this app.
     own_turn: Option<Stage>,
 }
@@ -88,7 +88,7 @@ impl ReleaseFacts {
             role,
             is_primary_running: primary.state.known().is_some_and(|state| state.is_running()),
             primary_turn: turn_of(primary, site.app),
-            primary_code: code.and_then(|code| CopyState::parse(code)).unwrap_or_default(),
+            primary_code: code.and_then(|code| VersionState::parse(code)).unwrap_or_default(),
             own_turn: turn_of(own, site.app),
         })
     }
@@ -115,7 +115,7 @@ impl ReleaseFacts {
         }
         // `Differs` means that a release is on its way to the primary. A standby can have that release earlier, because one
         // that needs repair gets its turn before the primary.
-        if self.primary_code == CopyState::Differs {
+        if self.primary_code == VersionState::Differs {
             return Some(Pause::PrimaryLacksRelease);
         }
         match self.own_turn {
@@ -160,7 +160,7 @@ mod tests {
             role: Role { has_writes, missing_secs, age_secs: Some(missing_secs), ..Role::default() },
             is_primary_running: true,
             primary_turn: None,
-            primary_code: CopyState::Current,
+            primary_code: VersionState::Current,
             own_turn: None,
         }
     }
@@ -177,19 +177,19 @@ mod tests {
     #[test]
     fn no_pause_lasts_while_the_primary_takes_writes() {
         for (missing_secs, is_paused) in [(179, true), (180, false)] {
-            let ahead = ReleaseFacts { primary_code: CopyState::Differs, ..standby(true, missing_secs) };
+            let ahead = ReleaseFacts { primary_code: VersionState::Differs, ..standby(true, missing_secs) };
             let in_turn = ReleaseFacts { own_turn: Some(Stage::Working), ..standby(true, missing_secs) };
             assert_eq!([ahead.pause().is_some(), in_turn.pause().is_some()], [is_paused; 2]);
             assert_eq!(in_turn.why_turn_skips(), None);
         }
 
         assert_eq!(ReleaseFacts { own_turn: Some(Stage::Failed), ..standby(true, 0) }.pause(), None);
-        assert_eq!(ReleaseFacts { primary_code: CopyState::StandsIn, ..standby(true, 0) }.pause(), None);
+        assert_eq!(ReleaseFacts { primary_code: VersionState::StandsIn, ..standby(true, 0) }.pause(), None);
     }
 
     #[test]
     fn a_first_copy_and_a_promotion_do_not_wait_for_a_primary_that_has_missed_a_release() {
-        let behind = || ReleaseFacts { primary_code: CopyState::KeptOut, ..standby(false, 999) };
+        let behind = || ReleaseFacts { primary_code: VersionState::KeptOut, ..standby(false, 999) };
         let [mut new, mut called] = [behind(), behind()];
         new.role.age_secs = None;
         called.role.is_called = true;

@@ -5,7 +5,7 @@ pub mod search;
 
 use std::time::Duration;
 
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::disk::Memory;
 use crate::engine::node::Node;
@@ -22,12 +22,12 @@ struct Snapshot {
     data: Data,
 }
 
-fn copied_from(primary: &str) -> Option<Backup> {
-    read_only(primary).map(|backup| Backup { copy: vec!["/srv/data".into()], ..backup })
+fn copied_from(primary: &str) -> Option<PublishLimit> {
+    read_only(primary).map(|backup| PublishLimit { copy: vec!["/srv/data".into()], ..backup })
 }
 
-fn with_role_command(backup: Option<Backup>) -> Option<Backup> {
-    backup.map(|backup| Backup { role_command: Some("restart".into()), ..backup })
+fn with_role_command(backup: Option<PublishLimit>) -> Option<PublishLimit> {
+    backup.map(|backup| PublishLimit { role_command: Some("restart".into()), ..backup })
 }
 
 /// Starts a cluster in which n1 is the primary, and lets it run for five minutes.
@@ -35,7 +35,7 @@ fn cluster(seed: u64, nodes: usize) -> World {
     cluster_with(seed, nodes, copied_from("n1"))
 }
 
-fn cluster_with(seed: u64, nodes: usize, backup: Option<Backup>) -> World {
+fn cluster_with(seed: u64, nodes: usize, backup: Option<PublishLimit>) -> World {
     let mut world = World::new(seed).nodes(nodes).with(|settings| {
         *settings = readme::settings(false);
         settings.hands_over = true;
@@ -74,7 +74,7 @@ impl World {
 
     fn prefer(&mut self, on: &str, primary: &str) {
         let role_command = self.settings.backup.as_ref().and_then(|backup| backup.role_command.clone());
-        let backup = copied_from(primary).map(|backup| Backup { role_command, ..backup });
+        let backup = copied_from(primary).map(|backup| PublishLimit { role_command, ..backup });
         reload(self, on, |settings| settings.backup = backup);
     }
 

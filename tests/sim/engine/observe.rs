@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use picored::membership::State;
 use picored::safety::AllDown;
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 use picored::tags::Name;
 use picored::wire::serf;
 use serde_json::Value;
@@ -236,7 +236,7 @@ impl World {
             is_there && !((heard || !node.gone_for_good) && self.is_withdrawn(&node.name, app))
         };
         let known = self.nodes.iter().filter(counts).count();
-        let are_the_first = |backup: &Backup| {
+        let are_the_first = |backup: &PublishLimit| {
             let place =
                 |name: &String| backup.prefer.iter().position(|it| **it == **name).unwrap_or(usize::MAX);
             let mut first = good.clone();

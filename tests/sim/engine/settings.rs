@@ -9,7 +9,7 @@ use picored::check::{self, CheckConfig};
 use picored::delivery::{self, Mode, Place};
 use picored::membership::{self, Timing};
 use picored::safety::outside::Outside;
-use picored::safety::ranking::backup::{Backup, Standby};
+use picored::safety::ranking::publish_limit::{PublishLimit, Standby};
 use picored::safety::{self, AllDown, AppPolicy, MinUp, OnNoQuorum, Verify};
 use picored::wire::crypt::{Key, KeyRing};
 use serde::{Deserialize, Serialize};
@@ -55,7 +55,7 @@ pub struct Settings {
     pub verify: bool,
     pub protocol: Protocol,
     pub outside: Option<Outside>,
-    pub backup: Option<Backup>,
+    pub backup: Option<PublishLimit>,
     /// Each node publishes an IPv6 address, too.
     pub dual_stack: bool,
     /// The index of a node that publishes only its IPv6 address.
@@ -243,7 +243,7 @@ impl Settings {
             let mut app = self.app(0);
             let name = format!("an-app-of-the-new-nodes-only-{number:03}").into();
             app.check = check::Config { name, checks: Vec::new(), always_up: true, ..app.check };
-            app.policy = AppPolicy { verify: None, outside: None, backup: None, ..app.policy };
+            app.policy = AppPolicy { verify: None, outside: None, publish_limit: None, ..app.policy };
             app
         })
     }
@@ -425,7 +425,7 @@ impl Settings {
                 verify: self.verify.then_some(verify.into()),
                 hold_up: secs(15),
                 outside: self.outside.filter(|_| self.verify),
-                backup: self.backup.clone().map(Box::new),
+                publish_limit: self.backup.clone().map(Box::new),
             },
             publish: Vec::new(),
         }
@@ -471,7 +471,7 @@ impl Settings {
         }
     }
 
-    pub fn read_only_standbys(&self) -> Option<&Backup> {
+    pub fn read_only_standbys(&self) -> Option<&PublishLimit> {
         self.backup.as_ref().filter(|backup| backup.standby == Standby::ReadOnly)
     }
 

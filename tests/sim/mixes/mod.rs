@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::load::{Losses, Traffic};
 use crate::engine::node::Health;
@@ -194,7 +194,7 @@ fn a_lasting_overload_does_not_keep_going_round_the_backups() {
             settings.hands_over = true;
             settings.backup = match seed % 4 {
                 0 | 1 => crate::stories::standby::read_only("n1"),
-                _ => Some(Backup::new(1, vec!["n1".into()])),
+                _ => Some(PublishLimit::new(1, vec!["n1".into()])),
             };
         }));
         let load = 1.3 / world.nodes.len() as f64;
@@ -395,7 +395,7 @@ fn start(mix: &Mix, seed: u64) -> World {
         settings.reads_version = mix.version;
         if mix.backup {
             let prefer = (1..=mix.servers).map(|number| format!("n{number}").into()).collect();
-            settings.backup = Some(Backup::new(mix.servers - 1, prefer));
+            settings.backup = Some(PublishLimit::new(mix.servers - 1, prefer));
         }
         if mix.standbys {
             settings.hands_over = true;

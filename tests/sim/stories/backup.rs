@@ -1,7 +1,7 @@
 //! Primary and backup (`publish_max`). Each story lists every change of DNS, so a needless change fails it.
 
 use picored::delivery::{Config, Mode, Place};
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
@@ -10,7 +10,7 @@ use crate::{first_seed, for_seeds, mins, secs};
 
 pub fn one_of(world: World, prefer: &[&str]) -> World {
     let prefer = prefer.iter().map(|&name| name.into()).collect();
-    world.app("web").with(|settings| settings.backup = Some(Backup::new(1, prefer)))
+    world.app("web").with(|settings| settings.backup = Some(PublishLimit::new(1, prefer)))
 }
 
 /// n3 is the primary and n2 the first backup, against the order of the names.

@@ -1,6 +1,6 @@
 //! When a server closes its door, and when it opens it again. `doors.rs` judges these stories too.
 
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::node::{Behaviour, Health};
 use crate::engine::settings::{Settings, second_address};
@@ -133,7 +133,7 @@ fn another_substitute_keeps_the_door_closed_when_one_dies() {
 
 #[test]
 fn a_primary_closes_only_once_its_backup_is_published() {
-    let mut world = cluster(first_seed(), 3, |it| it.backup = Some(Backup::new(1, vec!["n2".into()])));
+    let mut world = cluster(first_seed(), 3, |it| it.backup = Some(PublishLimit::new(1, vec!["n2".into()])));
     world.nodes.iter_mut().for_each(|node| node.failing = Some("dns"));
     world.set_health("n2", "web", Health::Wrong);
     world.run_for(secs(40));

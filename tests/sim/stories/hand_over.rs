@@ -4,7 +4,7 @@ use picored::agent::HandOverJob;
 use picored::control::children::marks::MarksMessage;
 use picored::control::children::proof::{FailingServer, SiteProof, WANTS_UPDATES};
 use picored::safety::hand_over::{Mark, Protection};
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::event_loop::What;
 use crate::engine::node::{Health, Input, Node};
@@ -145,7 +145,7 @@ fn a_primary_waits_for_its_verdict_and_has_only_the_first_backup() {
         let mut world = at_rest(World::new(seed).nodes(3).with(|settings| {
             *settings = readme::settings(false);
             settings.hands_over = true;
-            settings.backup = Some(Backup::new(1, ["n1", "n3", "n2"].map(Into::into).into()));
+            settings.backup = Some(PublishLimit::new(1, ["n1", "n3", "n2"].map(Into::into).into()));
         }));
         world.always("only n3 gets its visitors", |world| world.node("n1").marks.takers == ["n3"]);
         assert_eq!(world.node("n2").marks.takers, ["n1"]);

@@ -1,6 +1,6 @@
 //! The servers' answer stops being the one that the checks expect: a minifier drops `</html>`, or an update blocks robots.
 
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
@@ -22,7 +22,7 @@ fn headline(seed: u64) -> String {
     format!("site without {}", lacking(seed)).to_uppercase()
 }
 
-fn cluster(seed: u64, backup: Option<Backup>) -> World {
+fn cluster(seed: u64, backup: Option<PublishLimit>) -> World {
     at_rest(World::new(seed).nodes(2 + seed as usize % 2).with(|settings| {
         *settings = readme::settings(false);
         settings.hands_over = true;
@@ -31,7 +31,7 @@ fn cluster(seed: u64, backup: Option<Backup>) -> World {
 }
 
 /// A cluster whose servers have all lacked the text for three minutes.
-fn without_text(seed: u64, backup: Option<Backup>) -> World {
+fn without_text(seed: u64, backup: Option<PublishLimit>) -> World {
     let mut world = cluster(seed, backup);
     let before = world.records("web");
     world.outside.mails.clear();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::world::{Down, World};
 use crate::stories::admission::mark_as_new;
@@ -33,7 +33,7 @@ pub fn add_member(world: &mut World) -> String {
 }
 
 fn with_three_places(mut world: World) -> World {
-    world.settings.backup = Some(Backup::new(3, Vec::new()));
+    world.settings.backup = Some(PublishLimit::new(3, Vec::new()));
     at_rest(world)
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use picored::rng::Rng;
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::settings::Joins;
 use crate::engine::world::{Down, World};
@@ -17,7 +17,7 @@ const QUIET_MAX: Duration = mins(3);
 
 fn pool(nodes: usize, joins: Joins) -> World {
     let mut world = World::new(first_seed()).nodes(nodes).app("web").with(|settings| {
-        settings.backup = Some(Backup::new(3, Vec::new()));
+        settings.backup = Some(PublishLimit::new(3, Vec::new()));
         (settings.joins, settings.members) = (joins, true);
     });
     world.inspect_every = hours(1);

@@ -2,7 +2,7 @@
 //! its answers.
 
 use picored::safety::MinUp;
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::node::Health;
 use crate::engine::settings::Settings;
@@ -65,7 +65,7 @@ fn a_server_without_its_picored_stays_as_it_was() {
 #[test]
 fn publish_max_and_min_up_limit_the_set() {
     play("n2 errors, n3 closed, n1 hanging", "n2", |settings| {
-        settings.backup = Some(Backup::new(1, ["n1", "n2", "n3"].map(Into::into).into()));
+        settings.backup = Some(PublishLimit::new(1, ["n1", "n2", "n3"].map(Into::into).into()));
     });
     play("n1 closed, n2 errors", "n2 n3", |settings| settings.min_up = MinUp::Count(2));
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use picored::delivery::inputs::line::FIRST_FEW;
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::node::{Behaviour, Health, Node};
 use crate::engine::settings::Settings;
@@ -21,7 +21,7 @@ fn cluster(seed: u64, nodes: usize) -> World {
 fn cluster_with(settings: Settings, seed: u64, nodes: usize) -> World {
     let mut world = World::new(seed).nodes(nodes);
     world.settings = settings;
-    world.settings.backup = Some(Backup::new(3, Vec::new()));
+    world.settings.backup = Some(PublishLimit::new(3, Vec::new()));
     // The periodic run would fall into some counts and not into others.
     world.settings.resync = hours(1);
     // An inspection asks for `status`, which ends a rest.

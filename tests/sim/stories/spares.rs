@@ -2,7 +2,7 @@
 
 use picored::delivery::{Config, EventKind};
 use picored::rng::Rng;
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 use serde_json::Value;
 
 use crate::engine::node::Health;
@@ -23,7 +23,7 @@ fn group(seed: u64, nodes: usize) -> World {
 fn group_with(seed: u64, nodes: usize, change: impl FnOnce(&mut Settings)) -> World {
     let mut world = World::new(seed).nodes(nodes);
     world.settings = readme::settings(false);
-    world.settings.backup = Some(Backup::new(PUBLISHED, Vec::new()));
+    world.settings.backup = Some(PublishLimit::new(PUBLISHED, Vec::new()));
     change(&mut world.settings);
     world.start_all_within(secs(1));
     world.run_for(mins(10));
@@ -251,8 +251,8 @@ fn other_clusters_and_scripts_hear_of_every_server() {
     let unchanged: [(usize, Edit); 5] = [
         (8, |_| {}),
         (9, |settings| settings.backup = None),
-        (9, |settings| settings.backup = Some(Backup::new(1, Vec::new()))),
-        (9, |settings| settings.backup = Some(Backup::new(9, Vec::new()))),
+        (9, |settings| settings.backup = Some(PublishLimit::new(1, Vec::new()))),
+        (9, |settings| settings.backup = Some(PublishLimit::new(9, Vec::new()))),
         (9, |settings| mail(settings).group = None),
     ];
     for (nodes, change) in unchanged {

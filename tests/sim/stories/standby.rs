@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use picored::safety::ranking::backup::{Backup, Standby};
+use picored::safety::ranking::publish_limit::{PublishLimit, Standby};
 use serde_json::json;
 
 use crate::engine::node::Health;
@@ -12,11 +12,11 @@ use crate::stories::readme;
 use crate::stories::rollouts::reload;
 use crate::{for_seeds, hours, millis, mins, secs};
 
-pub fn read_only(primary: &str) -> Option<Backup> {
-    Some(Backup { standby: Standby::ReadOnly, ..Backup::new(1, vec![primary.into()]) })
+pub fn read_only(primary: &str) -> Option<PublishLimit> {
+    Some(PublishLimit { standby: Standby::ReadOnly, ..PublishLimit::new(1, vec![primary.into()]) })
 }
 
-fn pair(seed: u64, backup: Option<Backup>) -> World {
+fn pair(seed: u64, backup: Option<PublishLimit>) -> World {
     at_rest(World::new(seed).nodes(2).with(|settings| {
         *settings = readme::settings(false);
         settings.hands_over = true;
@@ -212,7 +212,7 @@ fn keep_turn(world: &mut World, name: &str, lapse: &str, time: Duration) {
 fn a_turn_does_not_move_a_site_without_prefer() {
     for_seeds(6, |seed| {
         let is_quick = seed % 3 == 0;
-        let mut world = pair(seed, Some(Backup::new(1, Vec::new())));
+        let mut world = pair(seed, Some(PublishLimit::new(1, Vec::new())));
         assert!(all_writes_reach(&world, "n1"));
         let changes = dns_changes(&world);
 
@@ -237,7 +237,7 @@ fn a_turn_does_not_move_a_site_without_prefer() {
 #[test]
 fn a_server_that_is_away_for_long_after_its_turn_loses_its_place() {
     for_seeds(3, |seed| {
-        let mut world = pair(seed, Some(Backup::new(1, Vec::new())));
+        let mut world = pair(seed, Some(PublishLimit::new(1, Vec::new())));
         take_turn(&mut world, "n1", true);
         keep_turn(&mut world, "n1", "fail", secs(5));
         world.expect_within(secs(20), "the standby", |world| world.records("web") == ["n2"]);

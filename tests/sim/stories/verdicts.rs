@@ -1,6 +1,6 @@
 //! Stories in which turns and mails follow the verdicts on the servers.
 
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
@@ -105,7 +105,7 @@ fn a_turn_does_not_publish_a_flaky_server_untested() {
 fn a_flaky_backup_does_not_make_the_site_overloaded_once_the_primary_is_back() {
     let mut world = at_rest(World::new(first_seed()).nodes(2).with(|settings| {
         *settings = readme::settings(false);
-        settings.backup = Some(Backup::new(1, vec!["n1".into()]));
+        settings.backup = Some(PublishLimit::new(1, vec!["n1".into()]));
     }));
     let site = |world: &mut World| world.ask(0, r#"{"cmd":"status"}"#)["apps"][0]["site"].clone();
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use picored::agent::Setup;
 use picored::delivery::{Config, Place};
 use picored::safety::outside::Outside;
-use picored::safety::ranking::backup::Backup;
+use picored::safety::ranking::publish_limit::PublishLimit;
 use picored::safety::{AllDown, MinUp, OnNoQuorum};
 
 use crate::engine::disk::Memory;
@@ -147,7 +147,7 @@ fn start(cluster: &Swarm, seed: u64) -> World {
         None => world.settings = readme::settings(cluster.refuse),
     }
     let prefer = cluster.prefer.iter().map(|&server| String::from(server).into());
-    world.settings.backup = cluster.publish_max.map(|places| Backup::new(places, prefer.collect()));
+    world.settings.backup = cluster.publish_max.map(|places| PublishLimit::new(places, prefer.collect()));
     if let Some(Server(first)) = cluster.long_tags_from {
         world.settings.long_tags_from = first;
     }

@@ -1,9 +1,9 @@
 //! The wording of the events about an app: its state on a server, its alarms, and the addresses that it should have in DNS.
 
 use super::list;
-use crate::agent::inputs::transitions::TagChange;
 use crate::agent::logging::events::Event;
 use crate::agent::logging::names::{EventName, LogEvent};
+use crate::agent::logging::transitions::TagChange;
 use crate::check::AppState;
 use crate::control::Level;
 use crate::delivery::{EventKind, Occurrence};

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use crate::agent::logging::events::Event;
 use crate::agent::logging::names::LogEvent;
-use crate::agent::operator::overrides::Override;
+use crate::agent::overrides::Override;
 use crate::check::AppState;
 use crate::control::Level;
 use crate::text::duration;

@@ -32,7 +32,7 @@ fn removal(server: &PublishedServer<'_>, detail: Detail) -> String {
     }
 
     // With `publish_max`, a healthy server may be kept out of DNS, so this one may never have been in it.
-    let outcome = if server.app.has_backups { " and is not published" } else { " and was removed" };
+    let outcome = if server.app.has_spares { " and is not published" } else { " and was removed" };
     // `stand_in` is the standby that DNS has in place of this server, if this server is the primary.
     match server.stand_in() {
         _ if detail != Detail::All => outcome.into(),
@@ -57,7 +57,7 @@ fn addition(server: &PublishedServer<'_>, detail: Detail) -> String {
         return ", but does not answer as expected".into();
     }
     // The server is healthy, and only `publish_max` keeps it out of DNS.
-    if server.is_backup() && detail != Detail::Least {
+    if server.is_spare() && detail != Detail::Least {
         // Only a site with a primary has standbys.
         return if server.app.primary.is_some() { " and is on standby" } else { " and is a backup" }.into();
     }

@@ -7,7 +7,7 @@
 use super::sites::Headline;
 use super::{AlertMessage, Detail, SiteNaming};
 use crate::delivery::inputs::world::AppDecision;
-use crate::safety::copies;
+use crate::safety::versions;
 use crate::text::{shortened, visible};
 
 /// The greatest length of the *summary*, the value of `PICORED_SUMMARY`. With "picored: " before it, the subject line
@@ -85,7 +85,7 @@ impl AlertMessage<'_> {
 
         self.outages.is_all_well()
             // No server says that its copy of a site differs from the others'.
-            && !self.world.members.iter().any(|member| copies::differs(member))
+            && !self.world.members.iter().any(|member| versions::differs(member))
             // No server that is in use has failed checks lately.
             && !servers.any(|server| server.is_unsteady())
             // The handlers have updated DNS for every event of this message.

@@ -20,9 +20,9 @@ pub fn warn(config: &Config, notes: &mut Vec<Problem>) {
         let mut handlers = config.agent.handlers.iter();
         // A handler with the mode `serf` needs no list of apps.
         let has_handler = handlers.any(|handler| handler.mode == Mode::Serf || handler.apps.contains(name));
-        // `backup` is set for an app with `publish_max`. Such an app needs no handler, because it may exist only so
+        // An app with `publish_max` needs no handler, because it may exist only so
         // that `picored holds` picks one server for a cron job.
-        if !has_handler && app.policy.backup.is_none() {
+        if !has_handler && app.policy.publish_limit.is_none() {
             let text = "has no handler, so nothing happens when it fails; add it to a handler's \"apps\"";
             notes.push(Problem::unplaced(&format!("apps.{name}"), text.into()));
         }

@@ -71,7 +71,7 @@ impl<'a> SiteSize<'a> {
         };
         servers.extend(core::iter::repeat_n(own.unwrap_or(ONE_ADDRESS), unlisted));
 
-        let publish_max = app.policy.backup.as_ref().map(|backup| backup.publish_max);
+        let publish_max = app.policy.publish_limit.as_ref().map(|limit| limit.publish_max);
         Self { servers, is_unbounded: count == ServerCount::Unbounded, publish_max }
     }
 

@@ -7,7 +7,7 @@ use crate::config::address::{show_addr, show_target};
 use crate::config::schema::FASTINTER_DEFAULT;
 use crate::config::{Config, Problem, units};
 use crate::safety::AppPolicy;
-use crate::safety::ranking::backup::Backup;
+use crate::safety::ranking::publish_limit::PublishLimit;
 
 /// The summary lists this many apps, and as many handlers.
 const LISTED_MAX: usize = 12;
@@ -69,7 +69,7 @@ fn app_lines(app: &check::Config, policy: &AppPolicy) -> String {
 
     let mut out = format!("  app       {}: {checks}\n", app.name);
     // At most `publish_max` servers are published at a time, and `prefer` lists the ones that come first.
-    if let Some(Backup { publish_max, prefer, .. }) = policy.backup.as_deref() {
+    if let Some(PublishLimit { publish_max, prefer, .. }) = policy.publish_limit.as_deref() {
         let order = if prefer.is_empty() { "none".into() } else { prefer.join(", ") };
         out += &format!("            publishes at most {publish_max}; preferred: {order}\n");
     }

@@ -13,7 +13,7 @@ use super::report::{DoctorReport, Test};
 use crate::config::Config;
 use crate::control::{CopyStepName, Request, Why, WhyApp};
 use crate::safety::ranking::Rank;
-use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::publish_limit::Copying;
 use crate::tools::client::reply_to;
 use crate::tools::standby::{CopyFinding, copy_findings};
 

@@ -9,7 +9,7 @@ use crate::config::Config;
 use crate::control::{Instance, Status};
 use crate::membership::Target;
 use crate::safety::addresses::{self, Address};
-use crate::safety::ranking::backup::Backup;
+use crate::safety::ranking::publish_limit::PublishLimit;
 
 /// The addresses for `app`, sorted. `status` is that of the daemon, if one runs.
 pub fn for_app(config: &Config, status: Option<&Status>, app: &str) -> Vec<Address> {
@@ -27,9 +27,8 @@ pub fn for_app(config: &Config, status: Option<&Status>, app: &str) -> Vec<Addre
     };
 
     let configured = config.agent.apps.iter().find(|known| *known.check.name == *app);
-    // `backup` is set for an app with `publish_max`, which limits the number of published servers.
-    if let Some(backup) = configured.and_then(|app| app.policy.backup.as_ref()) {
-        keep_preferred(&mut set, backup);
+    if let Some(limit) = configured.and_then(|app| app.policy.publish_limit.as_ref()) {
+        keep_preferred(&mut set, limit);
     }
     addresses::sorted(set)
 }
@@ -70,13 +69,13 @@ fn address(node: &str, addr: IpAddr) -> Address {
 }
 
 /// Keeps the addresses of at most `publish_max` servers. The servers in the app's `prefer` setting are chosen first.
-fn keep_preferred(set: &mut Vec<Address>, backup: &Backup) {
-    let preferred = backup.prefer.iter().map(|node| &**node);
+fn keep_preferred(set: &mut Vec<Address>, limit: &PublishLimit) {
+    let preferred = limit.prefer.iter().map(|node| &**node);
     let mut chosen: Vec<Box<str>> = Vec::new();
     for node in preferred.chain(set.iter().map(|address| &*address.node)) {
         let has_address = set.iter().any(|address| *address.node == *node);
         let is_chosen = chosen.iter().any(|known| **known == *node);
-        if has_address && !is_chosen && chosen.len() < backup.publish_max {
+        if has_address && !is_chosen && chosen.len() < limit.publish_max {
             chosen.push(node.into());
         }
     }

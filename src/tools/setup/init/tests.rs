@@ -317,7 +317,7 @@ fn more_than_eight_servers_get_publish_max() {
     let publish_max = |options: &InitOptions| {
         let config =
             Config::parse(&file(options).unwrap().0, "n1", Ok(()), &mut |_| Ok(String::new())).unwrap();
-        config.agent.apps[0].policy.backup.as_ref().map(|backup| backup.publish_max)
+        config.agent.apps[0].policy.publish_limit.as_ref().map(|limit| limit.publish_max)
     };
     assert_eq!(publish_max(&many(1, 8)), None);
     assert_eq!(publish_max(&many(1, 9)), Some(4));

@@ -61,7 +61,7 @@ fn addresses_to_keep(
     // given to a stranger.
     let choices = [
         &remaining - &failing, // The name's current addresses that stay and do not fail.
-        healthy,               // All healthy addresses that stay, such as a backup server's.
+        healthy,               // All healthy addresses that stay, such as a spare's.
         remaining,             // The name's current addresses that stay, although they fail.
         staying,               // Any addresses that stay.
     ];

@@ -84,9 +84,8 @@ fn apps(config: &Config) -> Vec<&str> {
 /// Describes the servers that the app's names will point to.
 fn servers_of(config: &Config, app: &str) -> String {
     let found = config.agent.apps.iter().find(|one| *one.check.name == *app);
-    let mut text = match found.and_then(|app| app.policy.backup.as_ref()) {
-        // An app with backup servers publishes only a limited number of servers.
-        Some(backup) => format!("at most {} of the healthy servers", backup.publish_max),
+    let mut text = match found.and_then(|app| app.policy.publish_limit.as_ref()) {
+        Some(limit) => format!("at most {} of the healthy servers", limit.publish_max),
         None => "the healthy servers".into(),
     };
 

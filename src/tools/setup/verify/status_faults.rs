@@ -1,15 +1,15 @@
 //! Reads from the daemon's status what is not yet as it should be after a set-up.
 //!
 //! Each function returns its *faults* as sentences for the operator. What the set-up cannot help is no fault. For example, an
-//! app that was down before may stay down, and a backup server need not be in DNS.
+//! app that was down before may stay down, and a spare need not be in DNS.
 
 use super::{Expected, was_never_served};
 use crate::check::AppState;
 use crate::control::{self, Flag, Status, Why};
 use crate::delivery::{Mode, Phase};
 use crate::membership::State;
-use crate::safety::copies::CopyState;
 use crate::safety::ranking::site::SiteState;
+use crate::safety::versions::VersionState;
 
 /// Lists why this server is not a working member. It may run under the wrong name, fail to see an expected server, be
 /// barred from acting by the safety rules, or have an app that is down.
@@ -25,7 +25,7 @@ pub fn membership_faults(status: &Status, expected: &Expected) -> Vec<String> {
 
     for app in status.apps.iter().filter(|app| app.state == AppState::Down || app.state == AppState::Unknown)
     {
-        let has_old_copy = app.copy == Some(CopyState::KeptOut.into());
+        let has_old_copy = app.copy == Some(VersionState::KeptOut.into());
         let is_overridden = app.forced;
         let was_down_before = expected.broken.contains(&app.name);
         if !is_overridden && !has_old_copy && !was_down_before {
@@ -77,7 +77,7 @@ fn is_critical_anyway(status: &Status) -> bool {
 }
 
 /// Lists this server's addresses that are not published, although their app is up here. There are three good reasons
-/// for that, which are no faults: an operator has put the instance into maintenance from another node, it is a backup
+/// for that, which are no faults: an operator has put the instance into maintenance from another node, it is a spare
 /// that is not needed, or observers cannot reach it. `why` is the daemon's reply to `picored why`.
 pub fn address_faults(status: &Status, why: &Why) -> Vec<String> {
     let mut faults = Vec::new();
@@ -94,9 +94,9 @@ pub fn address_faults(status: &Status, why: &Why) -> Vec<String> {
             let is_desired = address.publish == Some(true);
             let is_published = address.shown == Some(true);
             let is_unreachable = address.flags.iter().any(|flag| *flag == Flag::Unreachable);
-            let is_unneeded_backup = !is_desired && address.flags.iter().any(|flag| *flag == Flag::Backup);
+            let is_unneeded_spare = !is_desired && address.flags.iter().any(|flag| *flag == Flag::Backup);
 
-            if !is_published && !is_unneeded_backup && !is_unreachable {
+            if !is_published && !is_unneeded_spare && !is_unreachable {
                 faults.push(format!("{} is not published: {}", address.address, address.why));
             }
         }

@@ -7,8 +7,8 @@
 use core::time::Duration;
 
 use crate::control::Role;
-use crate::safety::ranking::backup::Copying;
 use crate::safety::ranking::position::Stage;
+use crate::safety::ranking::publish_limit::Copying;
 use crate::text::duration;
 use crate::tools::standby::record::CopyRecord;
 use crate::tools::standby::site::StandbyApp;

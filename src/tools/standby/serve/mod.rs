@@ -24,7 +24,7 @@ use crate::agent::VERSION;
 use crate::config::Config;
 use crate::control::copy::CopyStep;
 use crate::encoding::json;
-use crate::safety::ranking::backup::Copying;
+use crate::safety::ranking::publish_limit::Copying;
 use crate::wire::base64;
 use export::dumps_for;
 

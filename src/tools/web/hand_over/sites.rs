@@ -113,9 +113,9 @@ fn ring<'a>(config: &'a Config, own: &'a Server) -> impl Iterator<Item = &'a Ser
 
 /// The best of these peers. The servers in the app's setting `prefer` come first, and the others keep their order.
 fn best(config: &Config, app: &str, mut peers: Vec<Peer>) -> Vec<Peer> {
-    if let Some(backup) = policy_of(config, app).and_then(|policy| policy.backup.as_ref()) {
+    if let Some(limit) = policy_of(config, app).and_then(|policy| policy.publish_limit.as_ref()) {
         peers.sort_by_key(|peer| {
-            backup.prefer.iter().position(|name| **name == *peer.node).unwrap_or(usize::MAX)
+            limit.prefer.iter().position(|name| **name == *peer.node).unwrap_or(usize::MAX)
         });
     }
     peers.truncate(PEERS_MAX);

@@ -64,7 +64,7 @@ fn steps_in_container(folder: &Path, to_keep: Option<FilesToKeep>) -> Vec<String
         format!("    - ./dynamic:{}:ro", folder.display()),
     ];
     if let Some(files) = to_keep {
-        lines.extend(files.copy_advice("docker compose cp -L traefik:", "dynamic"));
+        lines.extend(files.version_advice("docker compose cp -L traefik:", "dynamic"));
         lines.push(
             "Run that beside the compose file. If the service is not named traefik, use its name.".into(),
         );
@@ -76,7 +76,7 @@ fn steps_in_container(folder: &Path, to_keep: Option<FilesToKeep>) -> Vec<String
 fn steps_on_host(folder: &Path, to_keep: Option<FilesToKeep>) -> Vec<String> {
     let target = as_argument(folder);
     match to_keep {
-        Some(files) => files.copy_advice("cp ", &target).into(),
+        Some(files) => files.version_advice("cp ", &target).into(),
         None => vec!["Before you restart Traefik, make its folder:".into(), format!("  mkdir -p {target}")],
     }
 }
@@ -101,7 +101,7 @@ fn files_to_keep(traefik: &TraefikServer, process: &Process) -> Option<FilesToKe
 impl FilesToKeep {
     /// The advice to copy the files into the folder `target`. `copy_command` is the start of the command, up to the
     /// files' path.
-    fn copy_advice(&self, copy_command: &str, target: &str) -> [String; 2] {
+    fn version_advice(&self, copy_command: &str, target: &str) -> [String; 2] {
         let (why, path) = (self.why, as_argument(&self.path));
         [
             format!(
