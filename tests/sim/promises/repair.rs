@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Duration;
 
 use picored::time::Instant;
 
@@ -11,6 +12,7 @@ use super::limits::{
     SUSPICION_MAX,
 };
 use super::obstacles::{Deadline, count};
+use crate::engine::load::PROOF_TIME;
 use crate::engine::node::{Health, Node, Running};
 use crate::engine::outside::Write;
 use crate::engine::settings::Protocol;
@@ -136,6 +138,9 @@ impl Case<'_> {
             (Obstacle::Maintenance, &|| world.is_taken_out(server, self.app)),
             (Obstacle::NoData, &|| world.lacks_data(server)),
             (Obstacle::SlowAfterHang, &|| server.may_seem_to_hang(world.now)),
+            (Obstacle::Unproven, &|| {
+                server.failure_share > 0.0 && self.gives_errors_since_less_than(PROOF_TIME)
+            }),
             (Obstacle::HandlerDisabled, &|| server.has_said_never),
             (Obstacle::Stranger, &|| self.has_never_met_a_published_server(server)),
             (Obstacle::FewToConfirm, &|| self.too_few_confirm_a_death(server)),
@@ -143,6 +148,14 @@ impl Case<'_> {
             (Obstacle::LongSplit, &|| self.is_long_apart_from_the_writer(server)),
             (Obstacle::BootedPrimary, &|| self.members().any(|node| awaits_standby(world, node))),
         ])
+    }
+
+    /// A server that fails a share of its requests has the same verdict as one that returns only errors, until its checks have
+    /// measured that share.
+    fn gives_errors_since_less_than(&self, time: Duration) -> bool {
+        let owner = self.world.owner_of(self.addr).filter(|owner| owner.is_running());
+        owner.is_some_and(|owner| owner.health[self.app] == Health::Wrong)
+            && self.world.now.since(self.dead_since) < time
     }
 
     fn members(&self) -> impl Iterator<Item = &Node> {
