@@ -5,7 +5,7 @@
 //! from the members' tags to the handlers' runs. Begin reading there.
 //!
 //! `Agent` only wires. Each feature owns its state, gets the [`Facts`] that it reads as arguments, and puts what the driver
-//! has to do into the `Outbox`. Only the files beside this one have methods of `Agent`, and only they ask for a pass.
+//! has to do into the `Outbox`. Only ten files in this folder have methods of `Agent`, and only they ask for a pass.
 
 mod action;
 mod addresses;

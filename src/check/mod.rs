@@ -228,10 +228,10 @@ impl App {
     /// Brings the findings up to date. Every change must call this.
     fn update_findings(&mut self, now: Instant) {
         self.collect_failed_time(now);
-        if self.state_of_checks() == AppState::Up {
+        self.findings = self.examine(now);
+        if self.findings.state == AppState::Up && self.findings.unexpected.is_none() {
             self.grace_until = self.grace_until.min(now);
         }
-        self.findings = self.examine(now);
         if self.is_out_as_flaky() {
             self.findings.state = AppState::Down;
         }
@@ -318,6 +318,10 @@ impl App {
 
     pub fn end_grace(&mut self, now: Instant) {
         self.grace_until = now;
+    }
+
+    pub fn grace_until(&self) -> Instant {
+        self.grace_until
     }
 
     /// Whether `grace` is over, so that failures count.

@@ -108,6 +108,11 @@ impl Score {
 }
 
 impl Config {
+    /// How long the app may give no right answer and still count as busy.
+    pub fn silence_max(&self) -> Duration {
+        self.checks.iter().map(silence_max).max().unwrap_or_default()
+    }
+
     /// How long quick failures take to make a check down.
     pub fn time_to_fall(&self) -> Duration {
         self.checks.iter().map(|check| check.fastinter * u32::from(check.fall)).max().unwrap_or_default()

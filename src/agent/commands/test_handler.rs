@@ -43,8 +43,8 @@ impl HandlerTest {
     }
 }
 
-/// Builds the dry run, unless another is `running`. If the client names the `program` that it expects, the test is refused unless the handler
-/// runs that program. They differ if the configuration file was edited and not reloaded.
+/// Builds the dry run, unless another is `running`. If the client names the `program` that it expects, the test is refused
+/// unless the handler runs that program. They differ if the configuration file was edited and not reloaded.
 pub fn prepare(
     now: Instant,
     facts: &Facts,

@@ -171,7 +171,7 @@ pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnA
         last: own.last_desired.clone(),
         unreachable,
         probed: Box::new(move |instance| evidence.probed(own, instance)),
-        lacks_app: lacks_app,
+        lacks_app,
     }
 }
 

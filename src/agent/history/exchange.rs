@@ -80,7 +80,8 @@ impl Historian<'_> {
         }
     }
 
-    /// The stream of the peer that has asked, and its answer: the rows that the child has printed, after a line about this node's clocks.
+    /// The stream of the peer that has asked, and its answer: the rows that the child has printed, after a line about
+    /// this node's clocks.
     pub fn answer(&mut self, now: Instant, rows: &str) -> Option<(StreamId, String)> {
         let id = self.history.answering.take()?;
 

@@ -32,7 +32,7 @@ struct EndedRun {
 impl Schedule {
     /// Records the result of a run. `failures_count` is false while the app is starting.
     pub(super) fn count(&mut self, now: Instant, mut outcome: Outcome, took: Duration, failures_count: bool) {
-        outcome = self.count_unexpected(now, outcome, failures_count);
+        outcome = self.count_unexpected(now, outcome);
         let run = EndedRun {
             took,
             is_late: outcome.passed() && took > self.config.timeout,
@@ -67,9 +67,9 @@ impl Schedule {
     }
 
     /// Counts the run for the streak of unexpected answers. Returns it as a pass if it makes its answer the usual one.
-    fn count_unexpected(&mut self, now: Instant, outcome: Outcome, failures_count: bool) -> Outcome {
+    fn count_unexpected(&mut self, now: Instant, outcome: Outcome) -> Outcome {
         let was_expected = self.unexpected.usual.is_none();
-        self.unexpected.add(now, &outcome, &self.config, failures_count);
+        self.unexpected.add(now, &outcome, &self.config);
 
         if was_expected && self.unexpected.usual.is_some() {
             self.streak.set_up(&self.config);

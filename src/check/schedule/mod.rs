@@ -250,7 +250,7 @@ impl Schedule {
         let took = now.since(started);
 
         if (outcome.passed() || outcome.unexpected().is_some()) && took > self.config.timeout {
-            self.unexpected.add_late(now, outcome, &self.config, failures_count);
+            self.unexpected.add_late(now, outcome, &self.config);
             self.late.handle_answer(now, took);
             self.latency.add(started, now, Pace::Slow);
             if failures_count && !self.is_in_maintenance {

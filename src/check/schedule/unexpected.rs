@@ -20,20 +20,14 @@ pub(super) struct UnexpectedStreak {
 }
 
 impl UnexpectedStreak {
-    /// Counts a run. `failures_count` is false while the app is starting.
-    pub(super) fn add(
-        &mut self,
-        now: Instant,
-        outcome: &Outcome,
-        config: &CheckConfig,
-        failures_count: bool,
-    ) {
+    /// Counts a run.
+    pub(super) fn add(&mut self, now: Instant, outcome: &Outcome, config: &CheckConfig) {
         // Status 429 passes without showing the page.
         let is_expected = outcome.passed() && !outcome.remarks().is_rate_limited;
 
         match (self.usual, outcome.unexpected()) {
             (Some(_), Some(kind)) => (self.usual, self.contrary) = (Some(kind), 0),
-            (None, Some(kind)) if failures_count => {
+            (None, Some(kind)) => {
                 let needed = if now < self.mixed_until { u16::MAX } else { config.fall };
                 self.count(needed, Some(kind));
             }
@@ -49,18 +43,12 @@ impl UnexpectedStreak {
 
     /// Counts an answer that came after the timeout. It stands for all the runs that would have been made meanwhile, so that
     /// a slow server does not seem better than one that has already noticed the change.
-    pub(super) fn add_late(
-        &mut self,
-        now: Instant,
-        outcome: &Outcome,
-        config: &CheckConfig,
-        failures_count: bool,
-    ) {
+    pub(super) fn add_late(&mut self, now: Instant, outcome: &Outcome, config: &CheckConfig) {
         let was_usual = self.usual.is_some();
         if outcome.unexpected().is_some() != was_usual {
             self.contrary = self.contrary.max(config.fall).max(config.rise);
         }
-        self.add(now, outcome, config, failures_count);
+        self.add(now, outcome, config);
         if was_usual && self.usual.is_none() {
             self.mixed_until = now + silence_max(config);
         }

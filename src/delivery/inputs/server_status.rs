@@ -118,7 +118,7 @@ impl AppDecision {
     /// Set if the site counts as down because its servers answer, but not as the check expects. Either their page is
     /// broken, or the check is out of date.
     pub fn unexpected(&self) -> Option<Unexpected> {
-        let answering = self.instances.iter().filter(|server| server.reported_verdict() == Verdict::Mismatch);
+        let answering = self.instances.iter().filter(|server| server.answers_unexpectedly());
         let best = answering.map(|server| server.unexpected().unwrap_or(Unexpected::Text)).min();
         best.filter(|_| self.site == SiteState::Down)
     }
@@ -126,8 +126,7 @@ impl AppDecision {
     /// Whether the alarm about the whole site makes one about this server needless: the site is overloaded, or it is
     /// down and this server only lacks the expected answer.
     pub fn explains_failure_of(&self, node: &str) -> bool {
-        let is_mismatch =
-            self.instance(node).is_some_and(|server| server.reported_verdict() == Verdict::Mismatch);
+        let is_mismatch = self.instance(node).is_some_and(Instance::answers_unexpectedly);
         self.site == SiteState::Overloaded || (self.site == SiteState::Down && is_mismatch)
     }
 

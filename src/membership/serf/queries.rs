@@ -1,7 +1,8 @@
 //! Answers Serf's *queries*: questions that a Serf agent gossips to the cluster, and that each member answers directly
 //! by UDP.
 //!
-//! picored acknowledges every query that asks for it. It answers only Serf's own queries, about the encryption keys and about two agents that have the same name.
+//! picored acknowledges every query that asks for it. It answers only Serf's own queries, about the encryption keys
+//! and about two agents that have the same name.
 
 use core::net::SocketAddr;
 use core::time::Duration;

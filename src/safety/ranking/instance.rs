@@ -320,6 +320,13 @@ impl Instance {
         }
     }
 
+    /// Whether the server answers, though not as the checks expect.
+    pub fn answers_unexpectedly(&self) -> bool {
+        let verdict = self.reported_verdict();
+        verdict == Verdict::Mismatch
+            || (verdict == Verdict::Failing && self.report.latest == Some(Latest::Unexpected))
+    }
+
     /// Whether it is good, or answers this node's probes although its picored does not check it.
     pub fn serves(&self) -> bool {
         self.is_good() || self.verdict() == Verdict::Unchecked

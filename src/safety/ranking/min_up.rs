@@ -152,8 +152,7 @@ impl Chooser<'_> {
             best.retain(|server| !server.is_behind || server.is_in(published));
         }
         // Case `hang-yields`: a worse server that hangs must not be published in place of a better one. So it may stay
-        // only if all candidates get published. They may not if one was just left out, or if the app has `publish_max`
-        // (`policy.publish_limit`).
+        // only if all candidates get published. They may not if one was just left out, or if the app has `publish_max`.
         let has_all_best = best.len() == candidates && self.policy.publish_limit.is_none();
 
         // A worse server is removed if it has no reason to stay, and the best ones are enough without it.

@@ -57,7 +57,7 @@ impl Ranking<'_> {
             self.keep_strangers(servers, job, &mut decision);
 
             // Apply max_remove. `sync --force` skips it, which also clears the history. So does an app with
-            // `publish_max` (`policy.publish_limit`), because the switch from one server to the next must not be delayed. The
+            // `publish_max`, because the switch from one server to the next must not be delayed. The
             // addresses of forgotten members do not count.
             if let Some(percent) = self.config.max_remove
                 && !job.is_forced
@@ -147,8 +147,6 @@ fn combine(first: Decision, second: Decision) -> Decision {
 
 /// Prepares the choice of addresses for one job, and calls it (`choice.rs`). It finds the set that counts as published,
 /// leaves out the servers that must never be published, and makes no choice at all while this node knows too little.
-///
-/// `policy.publish_limit` is set if the app has `publish_max`, the limit on the number of published servers.
 impl Ranking<'_> {
     /// The decision for `job`, before the limits on removals. If `job` is `None`, the decision is
     /// used only for reports.

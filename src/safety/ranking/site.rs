@@ -149,7 +149,7 @@ impl Ranking<'_> {
         let local = site.instances.iter().find(|server| *server.node == *self.me);
         let need = local.map(|local| site.need_for(local, self.policy)).unwrap_or_default();
 
-        // The rest matters only for an app with `publish_max` (`policy.publish_limit`), where some servers get no visitors.
+        // The rest matters only for an app with `publish_max`, where some servers get no visitors.
         // The places are *loaded* if a published server is under strain, and no published server is fully well.
         let published = || site.instances.iter().filter(|server| self.has_in_dns(server));
         let has_strained_place =
@@ -246,6 +246,8 @@ impl Ranking<'_> {
             Rank::Well | Rank::Impaired if site.has(other) && !self.is_out_on_suspicion(site, other) => {
                 if other.may_have_failed() {
                     OtherAnswers::Undecided
+                } else if other.verdict() == Verdict::Slow {
+                    OtherAnswers::BetterButSlow
                 } else {
                     OtherAnswers::Better
                 }

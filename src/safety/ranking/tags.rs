@@ -39,6 +39,8 @@ names! {
         Passing = "passing",
         /// The server is down, and its port is closed.
         Closed = "down",
+        /// The server is down only because its usual answer has an unexpected status.
+        Unexpected = "unexpected",
         /// The server is in maintenance or under strain, and fails all checks.
         Failing = "failing",
         /// The server counts as strained, but passes its checks and announces `up`.

@@ -19,6 +19,10 @@ pub struct LocalState {
     /// The findings after steps 1 and 2.
     findings: Findings,
     tolerance: Tolerance,
+    /// The app is down only because its answer is unexpected.
+    pub(super) is_rejected: bool,
+    /// The end of the grace, while an app that is starting gives an unexpected answer.
+    starting_until: Option<Instant>,
     pub(super) hold: Hold,
     forced: Option<Forced>,
     /// The state after step 3.
@@ -62,26 +66,35 @@ impl LocalState {
     /// Step 1.
     fn judge_answer(&mut self, now: Instant, app: &App, others: OtherAnswers, is_up: bool) -> Findings {
         let found = app.findings();
+        (self.is_rejected, self.starting_until) = (false, None);
         if found.unexpected.is_none() {
             self.tolerance = Tolerance::None;
             return found;
         }
 
-        self.tolerance = self.tolerance.next(now, others, is_up, app.config().time_to_fall());
-        let has_just_failed = found.has_just_failed || app.unexpected_answer().is_some();
+        self.tolerance = self.tolerance.next(now, others, is_up, app.config());
+        let has_just_failed = found.has_just_failed || found.is_last_unexpected;
         match self.tolerance {
             Tolerance::Waiting | Tolerance::Shared => found,
             Tolerance::Ending(_) => Findings { has_just_failed, ..found },
-            Tolerance::None => Findings {
-                state: AppState::Down,
-                unexpected: found.unexpected,
-                gives_errors: found.gives_errors || app.unexpected_answer().is_some() || !has_just_failed,
-                answers_wrongly: found.answers_wrongly || app.unexpected_answer().is_some(),
-                is_last_unexpected: found.is_last_unexpected,
-                is_closed: found.is_closed,
-                has_just_failed,
-                ..Findings::default()
-            },
+            // A proxy may answer 404 until its app has started. That is not even reported, so it is tolerated only if another
+            // server answers unexpectedly too.
+            Tolerance::None if self.hold.shown() == AppState::Unknown && !app.failures_count(now) => {
+                self.starting_until = Some(app.grace_until());
+                Findings { has_just_failed, ..Findings::default() }
+            }
+            Tolerance::None => {
+                self.is_rejected = found.state != AppState::Down;
+                Findings {
+                    state: AppState::Down,
+                    unexpected: found.unexpected,
+                    gives_errors: self.is_rejected || found.gives_errors || found.is_flaky,
+                    answers_wrongly: found.answers_wrongly || found.is_last_unexpected,
+                    is_closed: found.is_closed,
+                    has_just_failed,
+                    ..Findings::default()
+                }
+            }
         }
     }
 
@@ -108,7 +121,12 @@ impl LocalState {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        earliest([self.hold.next_deadline(), self.tolerance.deadline(), self.forced_until()])
+        earliest([
+            self.hold.next_deadline(),
+            self.tolerance.deadline(),
+            self.starting_until,
+            self.forced_until(),
+        ])
     }
 
     /// Whether the checks should show soon that the answer is the expected one again.

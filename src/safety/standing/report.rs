@@ -59,10 +59,7 @@ impl Standing {
 
         // `held` is set while the checks pass again, but the app still counts as down.
         match facts.held {
-            None if has_failed
-                && checks.is_last_unexpected
-                && checks.unexpected == Some(Unexpected::Text) =>
-            {
+            None if self.local.is_rejected && checks.unexpected == Some(Unexpected::Text) => {
                 Some(Verdict::Mismatch)
             }
             None if has_failed => finding_of_failed_app(facts),
@@ -102,6 +99,9 @@ impl Standing {
             // It announces `down` although its checks pass: it is an old copy, or waits for `hold_up`.
             AppState::Down if !is_down || facts.held.is_some() => None,
             AppState::Down if checks.is_closed => Some(Latest::Closed),
+            AppState::Down if self.local.is_rejected && finding == Some(Verdict::Failing) => {
+                Some(Latest::Unexpected)
+            }
             // It has given no right answer lately, so `down` says it all.
             AppState::Down if !checks.still_answers => None,
             AppState::Down if checks.has_just_failed => Some(Latest::JustDown),

@@ -1,8 +1,7 @@
 //! Whether this server serves although its usual answer is not the one that its checks expect. It does while no other server
 //! has a better one. So an update that makes all servers answer 403 to the checks changes nothing, and failover keeps working.
 
-use core::time::Duration;
-
+use crate::check::Config;
 use crate::safety::ranking::site::OtherAnswers;
 use crate::time::Instant;
 
@@ -15,23 +14,23 @@ pub(super) enum Tolerance {
     Waiting,
     /// No other server has a better answer.
     Shared,
-    /// Another server's answer has become better. This one has until then to show that it was repaired too.
+    /// Another server's answer has become better. Until then, this one may show that it was repaired too, or a
+    /// slow one that it has changed too.
     Ending(Instant),
 }
 
 impl Tolerance {
     /// The tolerance of an answer that is unexpected now. `is_up` says that the server has announced `up` so far.
-    pub(super) fn next(
-        self,
-        now: Instant,
-        others: OtherAnswers,
-        is_up: bool,
-        time_to_fall: Duration,
-    ) -> Self {
+    pub(super) fn next(self, now: Instant, others: OtherAnswers, is_up: bool, config: &Config) -> Self {
         match (others, self) {
             (OtherAnswers::NoBetter, _) | (OtherAnswers::Undecided, Self::Shared) => Self::Shared,
-            (OtherAnswers::Better, Self::Shared) => Self::Ending(now + time_to_fall),
+            (OtherAnswers::Better, Self::Shared) => Self::Ending(now + config.time_to_fall()),
+            (OtherAnswers::Better, Self::Ending(until)) if now < until => {
+                Self::Ending(until.min(now + config.time_to_fall()))
+            }
             (_, Self::Ending(until)) if now < until => self,
+            (OtherAnswers::BetterButSlow, Self::Ending(_)) => Self::None,
+            (OtherAnswers::BetterButSlow, _) if is_up => Self::Ending(now + config.silence_max()),
             (OtherAnswers::Undecided, _) if is_up => Self::Waiting,
             _ => Self::None,
         }

@@ -5,7 +5,7 @@ use crate::check::AppState::{Down, Maint, Unknown, Up};
 use crate::check::attempt::Outcome;
 use crate::check::{self, App, CheckConfig};
 use crate::rng::Rng;
-use crate::safety::ranking::site::OtherAnswers::{self, Better, NoBetter, Undecided};
+use crate::safety::ranking::site::OtherAnswers::{self, Better, BetterButSlow, NoBetter, Undecided};
 use crate::safety::standing::Standing;
 
 /// A server that has been up for a minute, with the default times.
@@ -108,6 +108,8 @@ fn a_check_without_a_result_keeps_the_state_and_an_app_without_checks_has_none()
 #[test]
 fn an_unexpected_answer_takes_a_server_down_only_beside_a_better_one() {
     assert_eq!(Server::new().states(20, &forbidden(), Better), [Up, Down]);
+    assert_eq!(Server::new().states(60, &forbidden(), BetterButSlow), [Up]);
+    assert_eq!(Server::new().states(80, &forbidden(), BetterButSlow), [Up, Down]);
     assert_eq!(Server::new().states(60, &forbidden(), Undecided), [Up]);
     assert_eq!(Server::new().states(60, &forbidden(), NoBetter), [Up]);
 
@@ -126,6 +128,17 @@ fn a_repair_that_another_server_notices_first_takes_no_server_down() {
             server.states(60 + phase, &forbidden(), NoBetter);
             assert_eq!(server.states(10, &answer, Better), states);
         }
+    }
+}
+
+#[test]
+fn an_app_that_is_starting_gets_its_grace_unless_another_server_has_the_same_answer() {
+    for (others, states) in [(Undecided, vec![Unknown]), (NoBetter, vec![Unknown, Up])] {
+        let config = check::Config { grace: Duration::from_secs(30), ..config(&[80]) };
+        let app = App::new(config, &mut Rng::new(1), at(0));
+        let mut server = Server { app, standing: Standing::default(), secs: 0 };
+        assert_eq!(server.states(29, &forbidden(), others), states);
+        assert_eq!(server.standing.local.findings().unexpected.is_some(), others == NoBetter);
     }
 }
 

@@ -196,14 +196,8 @@ fn a_hold_ends_when_it_protects_no_visitor() {
     ] {
         let mut standing = Standing::default();
         let outage = OutageSigns { may_recover, ..OutageSigns::default() };
-        standing.situation = Situation {
-            need,
-            outage,
-            may_act: true,
-            is_unpublished: !is_in_dns,
-            is_desired: is_in_dns,
-            ..Situation::default()
-        };
+        standing.situation =
+            Situation { need, outage, may_act: true, is_unpublished: !is_in_dns, is_desired: is_in_dns };
         assert_eq!(standing.ends_hold(Some(held)), ends, "{case:?}");
     }
 }
