@@ -372,6 +372,7 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
         ("STREAMS_MAX", n(STREAMS_MAX), "{} TCP exchanges at once"),
         ("CHILDREN_MAX", n(CHILDREN_MAX), "{} child processes"),
         ("ATTEMPTS_MAX", n(ATTEMPTS_MAX), "{} checks at once"),
+        ("LATE_REQUESTS_MAX", n(LATE_REQUESTS_MAX), "{} requests that wait for a late answer"),
         ("HTTP_HEAD_MAX", n(HTTP_HEAD_MAX), "{} bytes of HTTP response headers"),
         ("HTTP_BODY_MAX", n(HTTP_BODY_MAX), "{} bytes of an HTTP body"),
         ("REASON_MAX", n(REASON_MAX), "{} bytes of a check's output"),
