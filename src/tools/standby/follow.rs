@@ -35,6 +35,8 @@ const SERVICE_DUMPS_MAX: u32 = 20;
 #[derive(Clone, Copy, PartialEq)]
 pub enum CopyCaller {
     Daemon,
+    /// `install` or deploy.
+    SetUp,
     Operator,
     /// The operator, with `--force`.
     ForcingOperator,
@@ -98,6 +100,7 @@ fn copy(site: &StandbyApp<'_>, role: &Role, caller: CopyCaller, say: Say<'_>) ->
     }
     let occasion = match caller {
         CopyCaller::Daemon | CopyCaller::Operator => CopyOccasion::Routine,
+        CopyCaller::SetUp => CopyOccasion::SetUp,
         CopyCaller::ForcingOperator => CopyOccasion::Forced,
     };
     fetch::run(&SshLink::open(site, primary)?, occasion, say)

@@ -83,7 +83,7 @@ fn catch_up_site(site: &StandbyApp<'_>, say: Say<'_>) -> Result<(), String> {
         return Ok(()); // This standby has no working primary to copy from, and is not to be promoted.
     }
 
-    match record::lock(site).and_then(|_lock| follow_primary(site, CopyCaller::Operator, say)) {
+    match record::lock(site).and_then(|_lock| follow_primary(site, CopyCaller::SetUp, say)) {
         // Each `lack` is something that this standby would miss as the primary, such as a user.
         Ok(lacks) => {
             for lack in lacks {

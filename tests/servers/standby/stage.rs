@@ -106,14 +106,7 @@ pub fn copy_as_standby(server: &Machine) {
 fn assert_install_is_as_shown(screens: &str) {
     let shown = from_manual("refuses writes").replace("/var/www/site", "/srv/www").replace("wordpress", "wp");
     for line in shown.lines() {
-        // `install` does not name what the daemon has copied before it.
-        let forms = [
-            line.to_owned(),
-            line.replace("/srv/www/wp-content, ", ""),
-            line.replace(", mariadb:wp", ""),
-            line.replace("copied /srv/www/wp-content, mariadb:wp from", "the data here is up to date with"),
-        ];
-        assert!(forms.iter().any(|form| screens.contains(form)), "standby.md has: {line}\n{screens}");
+        assert!(screens.contains(line), "standby.md has: {line}");
     }
 }
 

@@ -20,10 +20,18 @@ use crate::tools::standby::store::{SaveKind, SaveStore};
 #[derive(Clone, Copy, PartialEq)]
 pub enum CopyOccasion {
     Routine,
+    /// A routine copy that `install` or deploy makes. It names all entries, because the daemon may have been first.
+    SetUp,
     /// The operator accepts that the data has shrunk, or that a volume is gone.
     Forced,
     /// The source is another standby, because the primary is dead.
     FromStandby,
+}
+
+impl CopyOccasion {
+    pub fn is_routine(self) -> bool {
+        matches!(self, Self::Routine | Self::SetUp)
+    }
 }
 
 /// The state of one copy on the standby, from the source's manifest to the last entry.
@@ -106,7 +114,7 @@ impl<'a> Context<'a> {
     /// from another standby, needs a special save. `None` for a routine copy.
     pub fn exceptional_save(&self) -> Option<SaveKind> {
         match self.occasion {
-            CopyOccasion::Routine => None,
+            CopyOccasion::Routine | CopyOccasion::SetUp => None,
             CopyOccasion::Forced | CopyOccasion::FromStandby => Some(SaveKind::LastState),
         }
     }

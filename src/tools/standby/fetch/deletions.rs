@@ -37,7 +37,7 @@ pub fn find_ban(
         return None;
     }
     // A copy from another standby does not compare the volumes.
-    if context.occasion == CopyOccasion::Routine
+    if context.occasion.is_routine()
         && let Some(before) = &loaded.volumes
         && let Some(ban) = ban_for_volumes(context, before, &part.source.volumes)
     {

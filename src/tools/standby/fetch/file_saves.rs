@@ -7,7 +7,7 @@
 
 use std::path::PathBuf;
 
-use super::context::{Context, CopyOccasion, CopyPart};
+use super::context::{Context, CopyPart};
 use crate::tools::standby::folder::receive::FolderTransfer;
 use crate::tools::standby::protocol::Place;
 use crate::tools::standby::record::{Loaded, PendingSave};
@@ -77,7 +77,7 @@ pub fn exceptional(context: &Context<'_>, loaded: &Loaded, may_delete: bool) -> 
     // point, and we copied them. Once the volume is mounted again, it hides those uploads, and this copy deletes them
     // here. So they are lost writes. `lacks_volume` says that the volume was missing, and `may_delete` that it no
     // longer is.
-    let is_volume_back = loaded.lacks_volume && may_delete && context.occasion == CopyOccasion::Routine;
+    let is_volume_back = loaded.lacks_volume && may_delete && context.occasion.is_routine();
     if is_volume_back {
         return Some(PendingSave { name: context.store.name(SaveKind::LastState), has_lost_writes: true });
     }

@@ -75,8 +75,9 @@ pub fn run(link: &SshLink<'_>, occasion: CopyOccasion, say: Say<'_>) -> Result<V
     // Delete the saves that have expired.
     store.review(site);
 
-    if !changed.is_empty() {
-        say(&format!("copied {} from {}", changed.join(", "), link.server));
+    let copied = if occasion == CopyOccasion::SetUp && failures.is_empty() { &entries } else { &changed };
+    if !copied.is_empty() {
+        say(&format!("copied {} from {}", copied.join(", "), link.server));
     } else if failures.is_empty() {
         say(&format!("the data here is up to date with {}", link.server));
     }
