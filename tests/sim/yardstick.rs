@@ -49,12 +49,14 @@ fn yardstick() {
     assert!(worse.is_empty(), "these are worse than in yardstick.txt: {worse:?}\n{table}");
 }
 
-/// `SEED` repeats a plot that has failed above.
+/// `SEED` repeats one plot of the yardstick. With `--nocapture`, this prints the plot and its row.
 #[test]
 fn one_plot() {
     let seed = crate::first_seed();
-    let Losses { requests, picored, .. } = play_drawn(&draw::of_any_kind(seed), seed).losses;
-    assert!(picored < requests);
+    let drawn = draw::of_any_kind(seed);
+    let outcome = play_drawn(&drawn, seed);
+    assert!(outcome.losses.picored < outcome.losses.requests);
+    print!("{}{}", drawn.plot, row(&groups_of(seed)[2], &[outcome]));
 }
 
 fn groups_of(seed: u64) -> [String; 3] {

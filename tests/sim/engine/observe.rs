@@ -284,7 +284,7 @@ impl World {
         self.count("node-failed")
     }
 
-    /// Summarises the world for a failed test. `TRACE=1` adds all recorded log lines.
+    /// Summarises the world for a failed test. `TRACE=1` adds all recorded log lines, and all writes to DNS.
     pub fn picture(&self) -> String {
         let mut lines = Vec::new();
         for node in &self.nodes {
@@ -308,7 +308,8 @@ impl World {
         for app in &self.settings.apps {
             lines.push(format!("  records of {app}: {:?}, good: {:?}", self.records(app), self.good(app)));
         }
-        if std::env::var_os("TRACE").is_some() {
+        let is_traced = std::env::var_os("TRACE").is_some();
+        if is_traced {
             for node in &self.nodes {
                 let notes = node.notes.iter();
                 lines.extend(
@@ -318,7 +319,7 @@ impl World {
         }
         for app in &self.settings.apps {
             let history = self.outside.history(app);
-            let newest = &history[history.len().saturating_sub(5)..];
+            let newest = &history[if is_traced { 0 } else { history.len().saturating_sub(5) }..];
             lines.extend(newest.iter().map(|write| format!("  {app}: {write}")));
         }
         for start in self.outside.starts.iter().rev().take(5) {

@@ -373,6 +373,10 @@ pub fn play(written: &Plot<Mix>, seed: u64, database_returns_at: Option<Duration
     rest::under_steady_faults(&mut world, &plot, calm_since);
 
     let losses = traffic.losses;
+    if std::env::var_os("TRACE").is_some() {
+        let percent = 100.0 * losses.picored / losses.requests;
+        println!("{}", world.blame(&format!("visitors have lost {percent:.2} % of their requests")));
+    }
     let changes = world.outside.changes_since(began);
     let mails = world.outside.mails.iter().filter(|mail| mail.at > began).count();
 
