@@ -27,10 +27,8 @@ impl UnexpectedStreak {
 
         match (self.usual, outcome.unexpected()) {
             (Some(_), Some(kind)) => (self.usual, self.contrary) = (Some(kind), 0),
-            (None, Some(kind)) => {
-                let needed = if now < self.mixed_until { u16::MAX } else { config.fall };
-                self.count(needed, Some(kind));
-            }
+            (None, Some(_)) if now < self.mixed_until => self.contrary = self.contrary.saturating_add(1),
+            (None, Some(kind)) => self.count(config.fall, Some(kind)),
             (Some(_), None) if is_expected => self.count(config.rise, None),
             (None, None) if is_expected && self.contrary > 0 => {
                 self.mixed_until = now + silence_max(config);
