@@ -51,8 +51,8 @@ pub struct Need {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OtherAnswers {
     Better,
-    /// Only slow servers have a better answer, which may be from before the change.
-    BetterButSlow,
+    /// The better answer may be from before the change, because that server fails some requests, or is only probed.
+    BetterButLate,
     /// None is known to be better, but one may be.
     #[default]
     Undecided,

@@ -246,8 +246,8 @@ impl Ranking<'_> {
             Rank::Well | Rank::Impaired if site.has(other) && !self.is_out_on_suspicion(site, other) => {
                 if other.may_have_failed() {
                     OtherAnswers::Undecided
-                } else if other.verdict() == Verdict::Slow {
-                    OtherAnswers::BetterButSlow
+                } else if other.verdict().fails_some_requests() || other.verdict() == Verdict::Unchecked {
+                    OtherAnswers::BetterButLate
                 } else {
                     OtherAnswers::Better
                 }

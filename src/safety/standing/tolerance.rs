@@ -14,8 +14,8 @@ pub(super) enum Tolerance {
     Waiting,
     /// No other server has a better answer.
     Shared,
-    /// Another server's answer has become better. Until then, this one may show that it was repaired too, or a
-    /// slow one that it has changed too.
+    /// Another server's answer has become better. Until then, this one may show that it was repaired too, or the
+    /// other that it has changed too.
     Ending(Instant),
 }
 
@@ -29,8 +29,8 @@ impl Tolerance {
                 Self::Ending(until.min(now + config.time_to_fall()))
             }
             (_, Self::Ending(until)) if now < until => self,
-            (OtherAnswers::BetterButSlow, Self::Ending(_)) => Self::None,
-            (OtherAnswers::BetterButSlow, _) if is_up => Self::Ending(now + config.silence_max()),
+            (OtherAnswers::BetterButLate, Self::Ending(_)) => Self::None,
+            (OtherAnswers::BetterButLate, _) if is_up => Self::Ending(now + config.silence_max()),
             (OtherAnswers::Undecided, _) if is_up => Self::Waiting,
             _ => Self::None,
         }

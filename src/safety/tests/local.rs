@@ -5,7 +5,7 @@ use crate::check::AppState::{Down, Maint, Unknown, Up};
 use crate::check::attempt::Outcome;
 use crate::check::{self, App, CheckConfig};
 use crate::rng::Rng;
-use crate::safety::ranking::site::OtherAnswers::{self, Better, BetterButSlow, NoBetter, Undecided};
+use crate::safety::ranking::site::OtherAnswers::{self, Better, BetterButLate, NoBetter, Undecided};
 use crate::safety::standing::Standing;
 
 /// A server that has been up for a minute, with the default times.
@@ -108,8 +108,8 @@ fn a_check_without_a_result_keeps_the_state_and_an_app_without_checks_has_none()
 #[test]
 fn an_unexpected_answer_takes_a_server_down_only_beside_a_better_one() {
     assert_eq!(Server::new().states(20, &forbidden(), Better), [Up, Down]);
-    assert_eq!(Server::new().states(60, &forbidden(), BetterButSlow), [Up]);
-    assert_eq!(Server::new().states(80, &forbidden(), BetterButSlow), [Up, Down]);
+    assert_eq!(Server::new().states(60, &forbidden(), BetterButLate), [Up]);
+    assert_eq!(Server::new().states(80, &forbidden(), BetterButLate), [Up, Down]);
     assert_eq!(Server::new().states(60, &forbidden(), Undecided), [Up]);
     assert_eq!(Server::new().states(60, &forbidden(), NoBetter), [Up]);
 
