@@ -83,7 +83,7 @@ pub enum Obstacle {
 }
 
 /// Each obstacle, the page in `etc/docs/` that admits it, and words from there.
-const MANUAL: [(Obstacle, &str, &str); 35] = {
+const MANUAL: [(Obstacle, &str, &str); 34] = {
     use Obstacle::*;
     const PAGE: &str = "exceptions.md";
     [
@@ -100,7 +100,6 @@ const MANUAL: [(Obstacle, &str, &str); 35] = {
         (Grace, PAGE, "picored has just started"),
         (Stranger, PAGE, "The runner is new or reinstalled"),
         (HandlerFailed, PAGE, "The DNS handler has failed"),
-        (HandlerFailed, PAGE, "The provider's rate limit"),
         (HandlerDisabled, PAGE, "The DNS handler is disabled"),
         (HandlerHangs, PAGE, "The handler hangs"),
         (FewToConfirm, PAGE, "too few remain to confirm"),
@@ -108,7 +107,7 @@ const MANUAL: [(Obstacle, &str, &str); 35] = {
         (LostState, PAGE, "The runner lost its state file"),
         (LongSplit, PAGE, "In a network split of over 15 minutes"),
         (Unheard, PAGE, "The better server's picored"),
-        (OldCopy, PAGE, "The better server has missed a release"),
+        (OldCopy, PAGE, "or they have missed a release"),
         (NewAddress, PAGE, "The better server is new"),
         (SlowAfterHang, PAGE, "The better server has hung"),
         (Unproven, PAGE, "fails only some requests"),
