@@ -71,17 +71,24 @@ pub fn decide(chooser: &Chooser<'_>) -> Decision {
 /// The set that a node without quorum publishes under `on_no_quorum: withdraw_self`: the published set without the
 /// addresses of `me`. Returns `None` if `me` is not in that set, if too few good servers would remain, or if that would
 /// remove the last working IPv4 address.
+///
+/// It also returns `None` if a remaining server is not up. The majority may have removed that one, and the run would add it again.
 pub fn withdrawal(chooser: &Chooser<'_>, me: &str) -> Option<Addresses> {
     let own = chooser.instances.iter().find(|instance| *instance.node == *me);
     let is_own =
         |address: &Address| *address.node == *me || own.is_some_and(|own| own.addrs.contains(&address.addr));
     let published = chooser.published?;
     let rest: Addresses = published.iter().filter(|address| !is_own(address)).cloned().collect();
-    let is_enough =
-        !rest.is_empty() && chooser.count_good(&rest) >= chooser.policy.min_up.of(chooser.instances);
+    let good = chooser.count_good(&rest);
+    let is_enough = !rest.is_empty() && good >= chooser.policy.min_up.of(chooser.instances);
+    let are_all_up = good == chooser.instances.iter().filter(|server| server.is_in(&rest)).count();
 
     let removes_any = rest.len() < published.len();
-    if removes_any && is_enough && chooser.last_ipv4(&rest).is_empty() { Some(rest) } else { None }
+    if removes_any && is_enough && are_all_up && chooser.last_ipv4(&rest).is_empty() {
+        Some(rest)
+    } else {
+        None
+    }
 }
 
 impl Chooser<'_> {
@@ -198,18 +205,7 @@ impl Chooser<'_> {
             // A stranger may have its address. That is not held either, because a lost run makes it count as published.
             _ if instance.has_lost_address() && !instance.forced => Choice::Remove,
             (State::Alive | State::Suspect, AppState::Up) => self.choose_up(instance),
-            (State::Alive | State::Suspect, AppState::Unknown) if instance.untried.is_some() => {
-                self.choose_untried(instance)
-            }
-            // Case `doubt-pending`: keeping a server that is in doubt could add it again, so it goes if its probe fails.
-            (State::Alive | State::Suspect, AppState::Unknown)
-                if instance.is_in_doubt && instance.probe == Probe::Failed =>
-            {
-                Choice::Remove
-            }
-            (State::Alive | State::Suspect, AppState::Unknown) => {
-                Choice::Hold(Reason::NoResultYet { node: instance.node.clone() }, None)
-            }
+            (State::Alive | State::Suspect, AppState::Unknown) => self.choose_unchecked(instance),
             // Case `quick-turn`: the only published server stays in DNS during a turn that is too short to be worth a
             // change of DNS. It hands its visitors over meanwhile.
             (_, AppState::Maint) if instance.keeps_place(KeptPlace::Stays) => {
@@ -284,18 +280,20 @@ impl Chooser<'_> {
         }
     }
 
-    /// Case `untried-verify`: a server that cannot start its checks stays while it answers. Only its checks can add it.
-    fn choose_untried(&self, instance: &Instance) -> Choice {
-        let is_published = self.published.is_some_and(|set| instance.is_in(set));
-        if !is_published || instance.probe == Probe::Failed {
+    /// The choice for a running server without a check result. It stays as it is, because only its checks can add it.
+    fn choose_unchecked(&self, instance: &Instance) -> Choice {
+        // Case `unchecked-probe`: it goes if only a probe can judge it, and that probe fails.
+        if instance.may_still_serve() && instance.probe == Probe::Failed {
             return Choice::Remove;
         }
 
         let node = instance.node.clone();
         let reason = match instance.untried {
+            None => Reason::NoResultYet { node },
+            Some(_) if !self.published.is_some_and(|set| instance.is_in(set)) => return Choice::Remove,
             Some(Untried::Dropped) => Reason::Dropped { node },
             Some(Untried::TagsMissing) => Reason::TagsMissing { node },
-            Some(Untried::NoResources) | None => Reason::Untried { node },
+            Some(Untried::NoResources) => Reason::Untried { node },
         };
         Choice::Hold(reason, None)
     }

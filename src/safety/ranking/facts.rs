@@ -148,9 +148,15 @@ impl Ranking<'_> {
         if self.policy.verify.is_some() {
             return probed.result;
         }
-        // Case `dropped-unprobed`: without `verify`, nothing is probed. A running server whose configuration no longer
-        // has the app then counts as answering.
-        if server.has_dropped() && server.member.is_running() { Probe::Answered } else { Probe::Failed }
+        // Case `unprobed`: without `verify`, nothing is probed. A running server then counts as answering if its
+        // configuration no longer has the app, and as undecided until its first check has ended.
+        if server.has_dropped() && server.member.is_running() {
+            Probe::Answered
+        } else if server.awaits_check() && !server.fails_to_start() {
+            Probe::Pending
+        } else {
+            Probe::Failed
+        }
     }
 
     fn version_of(&self, server: &Instance) -> Version {

@@ -212,6 +212,11 @@ fn a_node_withdraws_only_itself_and_only_if_enough_good_ones_are_left() {
     assert_eq!(rest(&cut_off, &[1, 2], 1, Probe::Failed), None, "no other server would be left");
     assert_eq!(rest(&[up(1), up(2)], &[2], 1, Probe::Failed), None, "not published");
     assert_eq!(rest(&[up(1)], &[1], 0, Probe::Failed), None, "never an empty set");
+
+    let one_is_dead = [up(1), up(2), failed(3, 0, AppState::Up)];
+    assert_eq!(rest(&one_is_dead, &[1, 2, 3], 1, Probe::Failed), None, "the majority may have removed it");
+    assert_eq!(rest(&one_is_dead, &[1, 2], 1, Probe::Failed), Some(set(&[2])));
+    assert_eq!(rest(&[up(1), up(2)], &[1, 2], 2, Probe::Failed), None, "below min_up");
 }
 
 /// Returns the desired set after a `max_remove` of 50 %.

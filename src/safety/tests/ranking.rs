@@ -7,7 +7,7 @@ use super::*;
 use crate::check::attempt::Unexpected;
 use crate::membership::Membership;
 use crate::safety::ranking::publish_limit::PublishLimit;
-use crate::safety::ranking::site::OtherAnswers::{Better, BetterButSlow, NoBetter, Undecided};
+use crate::safety::ranking::site::OtherAnswers::{Better, BetterButLate, NoBetter, Undecided};
 use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::{Job, Memory, OutageSigns, Probed, Ranked, Ranking, Scope};
 use crate::tags::{self, Announcement, Name};
@@ -275,10 +275,10 @@ fn an_unexpected_answer_is_compared_with_those_of_the_usable_servers() {
         ("maint", NoBetter),
         ("+up dead answers no-text", NoBetter),
         ("up", Better),
-        ("down q=flaky", Better),
         ("down q=old-copy", Better),
-        ("+up dead answers", Better),
-        ("down q=slow", BetterButSlow),
+        ("+up dead answers", BetterButLate),
+        ("down q=flaky", BetterButLate),
+        ("down q=slow", BetterButLate),
         ("up l=pending", Undecided),
         ("+up suspect", Undecided),
         ("+maint", Undecided),
