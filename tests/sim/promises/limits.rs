@@ -26,6 +26,8 @@ pub const LOSS_HEAVY: f64 = 0.1;
 pub const HEAVY_LOSS_DELAY: Duration = secs(90);
 /// A suspicion lasts this long if too few nodes confirm it. Beyond ten nodes, it grows with their logarithm.
 pub const SUSPICION_MAX: Duration = secs(72);
+/// A node whose pings get no answers at all sends them this far apart.
+pub const PING_INTERVAL_MAX: Duration = secs(24);
 /// A missing server may lose its vote after this time.
 pub const VOTE_LOST: Duration = secs(60);
 /// A server that returns has its vote again after a stable minute, and gossip needs some time before that.

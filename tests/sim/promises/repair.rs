@@ -8,8 +8,8 @@ use picored::time::Instant;
 
 use super::contacts::Side;
 use super::limits::{
-    GRACE, HEAVY_LOSS_DELAY, LONG_SPLIT, LOSS_HEAVY, Obstacle, REMOVAL_WINDOW, REPAIR, STANDBY_AWAITED,
-    SUSPICION_MAX,
+    GRACE, HEAVY_LOSS_DELAY, LONG_SPLIT, LOSS_HEAVY, Obstacle, PING_INTERVAL_MAX, REMOVAL_WINDOW, REPAIR,
+    STANDBY_AWAITED, SUSPICION_MAX,
 };
 use super::obstacles::{Deadline, count};
 use crate::engine::load::PROOF_TIME;
@@ -277,7 +277,11 @@ impl Case<'_> {
         } else {
             self.side.members.len() <= (world.nodes.len() / 2).max(2)
         };
-        let suspicion = SUSPICION_MAX.mul_f64((world.nodes.len() as f64).log10().max(1.0));
+        let mut suspicion = SUSPICION_MAX.mul_f64((world.nodes.len() as f64).log10().max(1.0));
+        // The last few of a large cluster ping the others one by one, and only then suspect them.
+        if !world.settings.quorum && world.nodes.len() > 10 {
+            suspicion += PING_INTERVAL_MAX * (world.nodes.len() / self.side.members.len() - 1) as u32;
+        }
         are_few && contacts.last_loss(world, server.index, |other| !other.publishes(self.addr)) < suspicion
     }
 
