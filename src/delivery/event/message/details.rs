@@ -18,8 +18,8 @@ use crate::tags::{Name, to_text};
 use crate::text::{alike, duration, rfc3339, visible};
 
 const OVERLOAD_ADVICE: &str = "Too few servers are healthy, because of load or a fault, so picored keeps every server that still answers.";
-const UNEXPECTED_ADVICE: &str =
-    "Until a server answers as expected, picored accepts any status below 500, and failover goes on.";
+const UNEXPECTED_ADVICE: &str = "Until a server answers as expected, picored accepts any status below 500, and failover goes on. \
+    But if the web server itself gives this answer, picored cannot see a fault of the application behind it.";
 
 impl AlertMessage<'_> {
     /// Returns all lines of the details.
