@@ -34,11 +34,8 @@ impl Score {
     }
 
     /// Records a right answer that took longer than the timeout. The regular runs have counted the failure.
-    pub fn handle_late_answer(&mut self, now: Instant, config: &CheckConfig, took: Duration) {
+    pub fn handle_late_answer(&mut self, now: Instant, config: &CheckConfig) {
         self.answers_until = Some(now + silence_max(config));
-        if let Some(trouble) = &mut self.trouble {
-            trouble.add_late_answer(took);
-        }
     }
 
     /// Records a run that has passed. The trouble is forgotten once the check has been calm for [`calm_time`].

@@ -46,7 +46,7 @@ pub enum TroubleLevel {
     /// The check has had at most one outage, such as a restart.
     #[default]
     Steady,
-    /// The check has failed again soon after a pass, has got a late answer, or has timed out after getting slower.
+    /// The check has failed again soon after a pass, or has timed out after a slow or late answer.
     Suspected,
     /// The check fails too large a share of its runs.
     Flaky,
@@ -62,7 +62,9 @@ pub struct FailedRun<'a> {
     pub is_late: bool,
     /// The last success took much longer than usual.
     pub was_busy: bool,
-    pub took: Duration,
+    /// How long the app's answers take, if this run has timed out although a late answer has come since the last pass.
+    /// The late answer alone proves nothing, because the end of a hang gives one too.
+    pub delay: Option<Duration>,
     /// The check is down, because it has failed `fall` times in a row.
     pub is_down: bool,
     /// A run has timed out since the last pass.
@@ -131,28 +133,20 @@ impl Trouble {
             self.points = (self.points + FAILURE_POINTS).min(FLAKY_POINTS);
         }
 
-        // Raise the level. Two kinds of failure suggest strain: those that return, and a timeout after the app has been
-        // getting slower.
+        // Raise the level. Three kinds of failure suggest strain: those that return, a timeout after the app has been
+        // getting slower, and one after a late answer.
         if self.points == FLAKY_POINTS {
             self.level = TroubleLevel::Flaky;
-        } else if is_relapse || timed_out_when_busy {
+        } else if is_relapse || timed_out_when_busy || failure.delay.is_some() {
             self.level = self.level.max(TroubleLevel::Suspected);
         }
 
         self.has_been_down |= failure.is_down;
-        if failure.is_late {
-            self.add_late_answer(failure.took);
-        }
+        self.delay = failure.delay.or(self.delay);
         self.failed_at = now;
         self.cause = failure.cause.into();
         self.failures += 1;
         self.count_check();
-    }
-
-    /// Records a right answer after the timeout, which suggests strain.
-    pub(super) fn add_late_answer(&mut self, took: Duration) {
-        self.delay = Some(took);
-        self.level = self.level.max(TroubleLevel::Suspected);
     }
 
     /// Whether a new burst would be a *relapse*: a return of the failures that is a sign of strain.

@@ -135,21 +135,29 @@ impl Schedule {
             follows_pass: run.follows_pass,
             is_late: run.is_late,
             was_busy: self.was_busy(),
-            took: run.took,
+            delay: self.delay_of(now, run),
             is_down: self.streak.state == AppState::Down,
             has_timed_out: self.has_timed_out,
         };
         self.score.handle_failure(now, &self.config, &failure);
     }
 
+    /// How long this failed run's answer has taken or would have taken, if the app is only slow.
+    fn delay_of(&self, now: Instant, run: &EndedRun) -> Option<Duration> {
+        if run.is_late { Some(run.took) } else { self.late.delay(now).filter(|_| run.is_timeout) }
+    }
+
     /// What a visitor would have got in place of this failed run. A visitor waits for twice the timeout.
     fn visit_during_failure(&self, now: Instant, run: &EndedRun) -> Visit {
-        let delay =
-            if run.is_late { Some(run.took) } else { self.late.delay(now).filter(|_| run.is_timeout) };
-        if let Some(delay) = delay {
-            return if delay <= 2 * self.config.timeout { Visit::ServedLate } else { Visit::Failed };
+        let patience = 2 * self.config.timeout;
+        if let Some(delay) = self.delay_of(now, run) {
+            return if delay <= patience { Visit::ServedLate } else { Visit::Failed };
         }
-        if !run.is_timeout || run.was_down {
+        // In an overload, one pass does not bring the check up, and the next late answer is still under way.
+        let expects_answer = self.was_busy()
+            && self.score.still_answers(now)
+            && self.late.age(now).is_some_and(|age| age <= patience);
+        if !run.is_timeout || (run.was_down && !expects_answer) {
             return Visit::Failed;
         }
         // The run did not wait as long as a visitor would. If the last pass was unusually slow (`was_busy`), the app

@@ -113,6 +113,14 @@ impl LateRequest {
         self.want(now);
     }
 
+    /// For how long a late answer has been awaited.
+    pub(super) fn age(&self, now: Instant) -> Option<Duration> {
+        match self.phase {
+            LatePhase::Wanted { since } | LatePhase::Open { started: since, .. } => Some(now.since(since)),
+            _ => None,
+        }
+    }
+
     /// How long an answer takes now, if the app has shown that it is slow.
     pub(super) fn delay(&self, now: Instant) -> Option<Duration> {
         match self.phase {

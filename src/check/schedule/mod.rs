@@ -254,7 +254,7 @@ impl Schedule {
             self.late.handle_answer(now, took);
             self.latency.add(started, now, Pace::Slow);
             if failures_count && !self.is_in_maintenance {
-                self.score.handle_late_answer(now, &self.config, took);
+                self.score.handle_late_answer(now, &self.config);
             }
         } else if outcome.is_wrong_answer() && self.score.still_answers(now) {
             // A slow app may fail a share of its requests, and must not count as broken by bad luck.

@@ -252,6 +252,21 @@ fn an_app_whose_answers_take_nearly_a_minute_never_counts_as_broken() {
 }
 
 #[test]
+fn answers_that_take_about_as_long_as_the_timeout_lose_no_visitor() {
+    let mut server = Server::new(1, |_| ());
+    for (delay, time) in [(4, 6), (8, 60)].repeat(10) {
+        server.delay = secs(delay);
+        server.run_for(secs(time));
+    }
+    assert!(is_down(&server.app));
+    assert_eq!(server.app.failed_time(), Duration::ZERO);
+
+    server.delay = DAY;
+    server.run_for(secs(300));
+    assert!(server.app.failed_time() > secs(270));
+}
+
+#[test]
 fn an_unexpected_answer_fails_until_it_is_the_usual_one() {
     let without_text = Outcome::Mismatch("http 200".into(), Default::default());
     for (answer, kind) in

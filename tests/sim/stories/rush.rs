@@ -268,6 +268,28 @@ fn a_slow_server_does_not_leave_its_visitors_to_one_that_is_getting_slow() {
     });
 }
 
+/// The end of a hang answers the waiting checks late.
+#[test]
+fn a_slow_server_leaves_although_others_have_just_hung() {
+    for_seeds(8, |seed| {
+        let mut world = crate::stories::hand_over::cluster(seed);
+        let hung = if seed % 2 == 0 { 0..3 } else { 2..3 };
+        for index in hung.clone() {
+            world.nodes[index].health[0] = Health::Hang;
+        }
+        world.run_for(secs(100));
+        for index in hung {
+            world.resume_app(index, 0);
+        }
+        world.run_for(secs(90));
+
+        world.node_mut("n2").slowness = secs(20);
+        world.run_for(secs(90));
+        world.always("the slow server is out", |world| world.records("web") == ["n1", "n3"]);
+        world.run_for(mins(5));
+    });
+}
+
 /// The servers answer late for a while, and have then been well for 90 s.
 fn after_a_slow_spell(seed: u64) -> World {
     let mut world = crate::stories::hand_over::cluster(seed);

@@ -102,6 +102,20 @@ fn a_second_outage_soon_after_the_first_is_no_overload() {
 }
 
 #[test]
+fn the_end_of_a_hang_is_no_overload() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed, 3, grouped);
+        set_everywhere(&mut world, "web", Health::Hang);
+        world.run_for(secs(140 + seed % 10));
+        for index in 0..3 {
+            world.resume_app(index, 0);
+        }
+        world.run_for(mins(3));
+        assert_subjects_begin_with(&world, &["SITE DOWN: ", "site recovered: web after 2 min"]);
+    });
+}
+
+#[test]
 fn one_failed_check_before_an_outage_does_not_delay_its_alarm() {
     for_seeds(8, |seed| {
         let mut world = cluster(seed, 3, grouped);
