@@ -289,7 +289,11 @@ fn restarts_change_nothing(world: &mut World, restart: LastRestart) {
     let what = format!("{name} restarted with {memory:?} and {runs} ran");
     // Without its state, the node counts its voters anew. If that gives it a quorum, it must close its alarm.
     let has_closed = world.outside.starts_since(since).any(|start| start.told.event == "quorum");
-    let is_news = memory != Memory::Kept && lacked_quorum && has_closed && runs == allowed + 1;
+    // A failing server that `min_up` has kept is in doubt too. The run removes it, and an alert says so.
+    let has_told_removal = world.outside.changes_since(since) > 0
+        && world.outside.starts_since(since).any(|start| start.told.event == "app-down");
+    let has_news = (lacked_quorum && has_closed) || has_told_removal;
+    let is_news = memory != Memory::Kept && has_news && runs == allowed + 1;
     assert!(
         is_news || runs <= allowed,
         "{what}\n{}{}",
