@@ -85,7 +85,7 @@ impl NodeRules {
             Err(_) => self.acts_since,
         };
         // The node has just lost the right to act. `check_reached` explains why it must wait for a ping.
-        if self.may_act.is_ok() && may_act.is_err() {
+        if (self.may_act.is_ok() && may_act.is_err()) || now < self.pings_are_old_until {
             membership.await_ping();
         }
         self.may_act = may_act;

@@ -66,6 +66,8 @@ pub struct NodeRules {
     pub(super) self_check: SelfCheck,
     /// Set if the event loop has stalled since the last self-check.
     pub(super) has_stalled: bool,
+    /// Until then, a ping may have waited in the socket during a stall, and shows nothing about the present.
+    pub(super) pings_are_old_until: Instant,
     /// Whether, in the last pass, this node was waiting for a peer's ping. A node that has lost the right to act
     /// regains it only after such a ping, which proves that the peers can reach it.
     pub awaits_ping: bool,
@@ -98,6 +100,7 @@ impl NodeRules {
             probes: EndpointProbes::default(),
             witnesses: Witnesses::default(),
             has_stalled: false,
+            pings_are_old_until: Instant::ZERO,
             may_act: Err(Reason::Settling),
             acts_since: None,
             primary: None,
@@ -129,6 +132,7 @@ impl NodeRules {
     /// Records a stall of the event loop for the self-check.
     pub fn was_late(&mut self, now: Instant) {
         self.has_stalled = true;
+        self.pings_are_old_until = now + Duration::from_secs(1);
         self.voters.reset_stability(now);
     }
 
