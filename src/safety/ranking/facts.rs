@@ -11,6 +11,7 @@ use super::{Memory, Ranking};
 use crate::check::AppState;
 use crate::check::attempt::Unexpected;
 use crate::membership::{Absences, Knowledge, Member, State};
+use crate::safety::Verify;
 use crate::safety::addresses::{Address, contains};
 use crate::safety::versions::Version;
 use crate::view;
@@ -40,7 +41,15 @@ impl Ranking<'_> {
         let mut announced = self.announced_servers(memory);
         // The primary, if the app has read-only standbys.
         let primary = self.only_writer();
+        let doubts_last_words = self.probes_page() && !announced.iter().any(Instance::is_up);
         for server in &mut announced {
+            // Case `stale-down`: while no server is up, a failed member that last said `down` may be the one that has
+            // recovered. So it is probed before it leaves DNS.
+            let has_said_down =
+                server.member == State::Dead && server.app == AppState::Down && !server.forced;
+            if doubts_last_words && has_said_down && self.has_in_dns(server) {
+                server.app = AppState::Unknown;
+            }
             server.is_only_writer = primary == Some(&*server.node);
             // A `New` primary has no saved state and has met no other server yet. It takes itself for ready, and so
             // publishes itself. The other nodes still see it as `New`, and the next case applies to them.
@@ -157,6 +166,11 @@ impl Ranking<'_> {
         } else {
             Probe::Failed
         }
+    }
+
+    /// Whether a probe asks for a page. A port that is merely open may belong to somebody else by now.
+    pub(super) fn probes_page(&self) -> bool {
+        matches!(self.policy.verify.as_deref(), Some(Verify::Http { .. }))
     }
 
     fn version_of(&self, server: &Instance) -> Version {

@@ -13,7 +13,7 @@ use super::verdict::{Rank, Verdict};
 use super::{Memory, Ranking};
 use crate::check::attempt::Unexpected;
 use crate::membership::State;
-use crate::safety::{AppPolicy, Reason, Verify};
+use crate::safety::{AppPolicy, Reason};
 
 pub use super::need::{
     Need, OtherAnswers, SiteState, Strained, can_do_without, relieves, takes_more_visitors,
@@ -269,8 +269,6 @@ impl Ranking<'_> {
     /// picored had failed, and has left DNS since. It may return while the site needs it. Also updates
     /// `memory.seen_serving`, the list of failed members that have been seen serving.
     pub(super) fn recalled(&self, site: &Site<'_>, memory: &mut Memory) -> Vec<Rc<str>> {
-        // Only a probe that asks for a page can bring a server back. An open port may belong to somebody else by now.
-        let asks_for_page = matches!(self.policy.verify.as_deref(), Some(Verify::Http { .. }));
         let seen_before = core::mem::take(&mut memory.seen_serving);
         let mut recalled = Vec::new();
 
@@ -281,7 +279,7 @@ impl Ranking<'_> {
             }
             memory.seen_serving.push(server.node.clone());
 
-            if asks_for_page && !self.has_in_dns(server) {
+            if self.probes_page() && !self.has_in_dns(server) {
                 let need = site.need_for(server, self.policy);
                 // `is_short`: too few other servers are well.
                 if need.is_short || need.site == SiteState::Overloaded {

@@ -199,6 +199,14 @@ fn an_address_that_a_run_may_have_removed_is_not_written_again_unless_it_may_ser
 }
 
 #[test]
+fn a_failed_member_that_said_down_stays_if_it_is_the_only_one_that_answers() {
+    node().expect("+down q=failing, +down dead answers", &[2]);
+    node().expect("+down q=failing, +down dead", &[1]);
+    node().expect("+down q=failing, down dead answers", &[1]);
+    node().expect("+up, +down dead answers", &[1]);
+}
+
+#[test]
 fn a_server_whose_data_is_in_doubt_is_not_added() {
     node().expect("+up, up stage=ok", &[1, 2]);
     node().expect("+up, up stage=unheard", &[1]);
