@@ -11,6 +11,9 @@ use crate::limits;
 use crate::time::Instant;
 use crate::wire::{Message, packet};
 
+/// Gossip does not repeat what a node has missed in a long pause, so it asks this many members. Some may have died meanwhile.
+const SYNCS_AFTER_PAUSE: usize = 3;
+
 impl Membership {
     /// Handles a UDP datagram, which is decrypted in place.
     pub fn handle_packet(&mut self, now: Instant, from: SocketAddr, packet: &mut [u8]) {
@@ -139,6 +142,10 @@ impl Membership {
         self.enquiries.clear();
         // The *watches* are the deadtime rule's pings of suspects.
         self.watches.clear();
+
+        if gap > super::SILENCE_LONG {
+            self.sync_with_some(now, SYNCS_AFTER_PAUSE);
+        }
     }
 
     /// Runs after every input. Does the work that the input has made necessary, and computes the next deadline.

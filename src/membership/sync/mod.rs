@@ -65,9 +65,14 @@ impl Membership {
         let pause = if self.sync.is_first { self.rng.duration_below(interval) } else { interval };
         self.sync.is_first = false;
         self.sync.next_at = now + pause;
+        self.sync_with_some(now, 1);
+    }
+
+    /// Starts push/pulls with up to `count` random members.
+    pub(super) fn sync_with_some(&mut self, now: Instant, count: usize) {
         let me = &self.config.node;
-        let picked = self.table.pick(&mut self.rng, 1, &|m| m.state == State::Alive && m.name != *me);
-        if let Some(to) = picked.first().map(|m| m.addr) {
+        let picked = self.table.pick(&mut self.rng, count, &|m| m.state == State::Alive && m.name != *me);
+        for to in Vec::from_iter(picked.iter().map(|m| m.addr)) {
             self.sync_with(now, to);
         }
     }

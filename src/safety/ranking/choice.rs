@@ -204,6 +204,12 @@ impl Chooser<'_> {
             _ if instance.fault.is_some() => Choice::Remove,
             // A stranger may have its address. That is not held either, because a lost run makes it count as published.
             _ if instance.has_lost_address() && !instance.forced => Choice::Remove,
+            // Case `unchecked-probe`: a running server goes if only a probe can judge it, and that probe fails.
+            (State::Alive | State::Suspect, _)
+                if instance.may_still_serve() && instance.probe == Probe::Failed =>
+            {
+                Choice::Remove
+            }
             (State::Alive | State::Suspect, AppState::Up) => self.choose_up(instance),
             (State::Alive | State::Suspect, AppState::Unknown) => self.choose_unchecked(instance),
             // Case `quick-turn`: the only published server stays in DNS during a turn that is too short to be worth a
@@ -282,11 +288,6 @@ impl Chooser<'_> {
 
     /// The choice for a running server without a check result. It stays as it is, because only its checks can add it.
     fn choose_unchecked(&self, instance: &Instance) -> Choice {
-        // Case `unchecked-probe`: it goes if only a probe can judge it, and that probe fails.
-        if instance.may_still_serve() && instance.probe == Probe::Failed {
-            return Choice::Remove;
-        }
-
         let node = instance.node.clone();
         let reason = match instance.untried {
             None => Reason::NoResultYet { node },

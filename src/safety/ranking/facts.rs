@@ -158,10 +158,10 @@ impl Ranking<'_> {
             return probed.result;
         }
         // Case `unprobed`: without `verify`, nothing is probed. A running server then counts as answering if its
-        // configuration no longer has the app, and as undecided until its first check has ended.
+        // configuration no longer has the app, and as undecided while it is up or its first check has not ended.
         if server.has_dropped() && server.member.is_running() {
             Probe::Answered
-        } else if server.awaits_check() && !server.fails_to_start() {
+        } else if server.is_up() || (server.awaits_check() && !server.fails_to_start()) {
             Probe::Pending
         } else {
             Probe::Failed

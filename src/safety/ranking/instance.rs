@@ -193,9 +193,10 @@ impl Instance {
 /// Servers that only a probe can judge.
 impl Instance {
     /// Whether only a probe can tell if it serves: its node failed or cannot start a check, while the app was neither
-    /// down nor in maintenance. The same holds for a server that is in doubt and has no check result yet.
+    /// down nor in maintenance. The same holds for a server that is in doubt, and is suspected or has no check result yet.
     pub fn may_still_serve(&self) -> bool {
-        let is_unchecked = self.untried.is_some() || (self.is_in_doubt && self.awaits_check());
+        let is_unconfirmed = self.awaits_check() || self.member == State::Suspect;
+        let is_unchecked = self.untried.is_some() || (self.is_in_doubt && is_unconfirmed);
         (self.member == State::Dead || (self.member.is_running() && is_unchecked)) && self.may_be_up()
     }
 

@@ -183,8 +183,13 @@ fn an_address_that_a_run_may_have_removed_is_not_written_again_unless_it_may_ser
     node().expect("+up, +unknown doubtful answers", &[1, 2]);
     node().expect("+unknown doubtful", &[1]);
 
+    node().expect("+up, +up suspect", &[1, 2]);
+    node().expect("+up, +up suspect doubtful", &[1]);
+    node().expect("+up, +up suspect doubtful answers", &[1, 2]);
+
     let unprobed = || Node { policy: AppPolicy { verify: None, ..node().policy }, ..node() };
     unprobed().expect("+up, +unknown doubtful", &[1, 2]);
+    unprobed().expect("+up, +up suspect doubtful", &[1, 2]);
     unprobed().expect("+up, +unknown l=pending doubtful", &[1]);
 
     node().expect("+down l=passing, +up dead", &[1, 2]);
