@@ -42,6 +42,8 @@ pub struct Handler {
     next_job: usize,
     /// When the handler's last run started.
     pub last_start: Option<Instant>,
+    /// How many other members were running then.
+    peers_at_start: u32,
 }
 
 /// The part of a handler's state that depends on its mode.
@@ -101,6 +103,7 @@ impl Handler {
             blocked,
             next_job: 0,
             last_start: None,
+            peers_at_start: 0,
         }
     }
 
@@ -125,7 +128,7 @@ impl Handler {
                 // The next job would probably hang too, and all other nodes would have to wait for it.
                 if child.has_timed_out() && self.config.mode == Mode::Sync && self.config.place.is_one() {
                     for job in jobs {
-                        job.state.stand_back(now, &self.config, out);
+                        job.state.stand_back(now, &self.config, self.peers_at_start, out);
                     }
                 }
             }

@@ -80,6 +80,7 @@ impl Handler {
         let app = state.app.clone();
         self.cancel_retest(pass.out);
         self.last_start = Some(pass.now);
+        self.peers_at_start = pass.world.others().filter(|member| member.state.is_running()).count() as u32;
         self.child = Some(Box::new(HandlerProcess::start(pass.now, pass.out, &self.config, app, run)));
     }
 

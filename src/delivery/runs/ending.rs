@@ -38,10 +38,10 @@ impl RunState {
         }
     }
 
-    /// Lets the other nodes go first for a while, because a run of the handler has timed out here.
-    pub fn stand_back(&mut self, now: Instant, config: &Config, out: &mut Outbox) {
+    /// Lets each of the running `peers` try first, because a run of the handler has timed out here.
+    pub fn stand_back(&mut self, now: Instant, config: &Config, peers: u32, out: &mut Outbox) {
         let was_paused = self.retry.is_paused(now);
-        self.retry.handle_timeout(now);
+        self.retry.handle_timeout(now, config.patience() * peers);
         if !was_paused {
             out.report(config, self.app.as_deref(), ReportKind::Paused { until: self.retry.paused_until });
         }

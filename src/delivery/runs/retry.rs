@@ -22,9 +22,9 @@ const BACKOFF_JITTER_PERCENT: u32 = 20;
 pub const FAILURES_MAX: u32 = 3;
 /// For how long a node that keeps failing lets the others go first.
 const PAUSE: Duration = Duration::from_mins(10);
-/// For how long the others go first after a run has timed out. They are asked at once, because two more timeouts would
-/// take minutes.
-const PAUSE_AFTER_TIMEOUT: Duration = Duration::from_mins(1);
+/// The shortest time for which the others go first after a run has timed out. They are asked at once, because two more
+/// timeouts would take minutes.
+const PAUSE_AFTER_TIMEOUT_MIN: Duration = Duration::from_mins(1);
 /// The prefix of the line with which a run asks to be repeated later. A number of seconds follows, and the run must
 /// exit with 75.
 pub const RETRY_AFTER: &str = "PICORED_RETRY_AFTER=";
@@ -109,9 +109,9 @@ impl RetryState {
         }
     }
 
-    /// Lets the other nodes go first for a short while.
-    pub fn handle_timeout(&mut self, now: Instant) {
-        self.paused_until = self.paused_until.max(Some(now + PAUSE_AFTER_TIMEOUT));
+    /// Lets the other nodes go first. `round` is how long it takes until each of them has had a timeout too.
+    pub fn handle_timeout(&mut self, now: Instant, round: Duration) {
+        self.paused_until = self.paused_until.max(Some(now + round.clamp(PAUSE_AFTER_TIMEOUT_MIN, PAUSE)));
     }
 
     /// Plans the next attempt after `wait`. Returns false if the runs would then have been postponed for too long in

@@ -1,6 +1,7 @@
 //! Clusters with more nodes than the first few in line: who offers to run a handler, who steps in, and what the nodes in
 //! reserve cost. The limits are counts, so they hold on any machine. `NODES=256` changes the size of the large cluster.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use picored::delivery::inputs::line::FIRST_FEW;
@@ -144,6 +145,32 @@ fn a_node_in_reserve_steps_in_when_the_handler_gives_up_on_the_first_few() {
         let published = world.records("web")[0].clone();
         world.set_health(&published, "web", Health::Down);
         world.expect_within(mins(2), "it is out", |world| !world.records("web").contains(&published));
+    });
+}
+
+#[test]
+fn no_node_hangs_twice_before_the_others_have_tried() {
+    for_seeds(4, |seed| {
+        for hanging in [3, FIRST_FEW] {
+            let mut world = cluster(seed, 12);
+            let published = world.records("web")[0].clone();
+            world.nodes.iter_mut().for_each(|node| node.behaviour = Behaviour::Hang);
+            let since = world.now;
+            world.set_health(&published, "web", Health::Down);
+
+            let tried = |world: &World| {
+                let runs = world.outside.starts_since(since).filter(|start| start.told.is_sync());
+                Vec::from_iter(runs.filter(|start| !start.told.is_dry).map(|start| start.by.clone()))
+            };
+            world.expect_within(mins(6), "they have tried", |world| tried(world).len() == hanging);
+            let broken = tried(&world);
+            for node in world.nodes.iter_mut().filter(|node| !broken.contains(&node.name)) {
+                node.behaviour = Behaviour::Succeed;
+            }
+
+            world.expect_within(mins(1), "it is out", |world| !world.records("web").contains(&published));
+            assert_eq!(BTreeSet::from_iter(tried(&world)).len(), hanging + 1, "{:?}", tried(&world));
+        }
     });
 }
 
