@@ -6,7 +6,7 @@
 //! | `source_address` | When packets can leave from the advertised address. |
 //! | `advertise` | Which address to advertise. |
 //! | `routes`, `listeners`, `accept_queues` | What the kernel knows about routes and listening sockets. |
-//! | `request` | A blocking connection for one HTTP request. |
+//! | `request`, `resolver` | A blocking connection for one HTTP request; a blocking look-up of a host name. |
 //! | `syscalls`, `errors` | Creates and connects sockets, and classifies their errors. |
 
 pub(super) mod accept_queues;
@@ -15,6 +15,7 @@ mod datagrams;
 mod errors;
 pub(super) mod listeners;
 pub mod request;
+pub mod resolver;
 mod routes;
 mod sockets;
 mod source_address;

@@ -7,10 +7,10 @@ use core::convert::identity;
 use core::net::IpAddr;
 use std::fs;
 use std::io::ErrorKind;
-use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 
 use super::reading::reason;
+use crate::driver::net::resolver;
 use crate::encoding::versioned;
 use crate::safety::changing_address::AddressMemory;
 
@@ -49,8 +49,8 @@ pub fn current_address(state: &str, host: &str) -> Result<IpAddr, String> {
 /// The address for which a server's host name stands. IPv4 is preferred, because the IPv6 address in a router's dynamic
 /// DNS is usually the router's own.
 pub fn look_up_host(host: &str) -> Result<IpAddr, String> {
-    let found = (host, 0).to_socket_addrs().map_err(|_| format!("DNS gives no address for {host}"))?;
-    let addrs = found.map(|addr| addr.ip().to_canonical());
+    let found = resolver::look_up(host).map_err(|_| format!("DNS gives no address for {host}"))?;
+    let addrs = found.iter().map(IpAddr::to_canonical);
     let usable = addrs.filter(|addr| !addr.is_loopback() && !addr.is_unspecified());
     usable.min().ok_or_else(|| format!("{host} leads to a loopback address here; remove it from /etc/hosts"))
 }
