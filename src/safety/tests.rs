@@ -89,7 +89,7 @@ fn set(nodes: &[u8]) -> Addresses {
     nodes.iter().map(|&n| Address { addr: ip(n), node: format!("n{n}").into() }).collect()
 }
 
-fn policy(min_up: MinUp, all_down: AllDown) -> AppPolicy {
+pub(super) fn policy(min_up: MinUp, all_down: AllDown) -> AppPolicy {
     AppPolicy {
         min_up,
         all_down,

@@ -143,10 +143,7 @@ pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnA
     let Evidence { now, me, membership, rules } = evidence;
     // What the app's shared job has published, if it has such a job.
     let shared = own.shared_record(delivery);
-
-    // A new server counts as unreachable until an observer has reached it.
-    let mut unreachable = own.observer.unreachable(membership, me, own.name());
-    unreachable.extend(admission::newcomers(membership));
+    let removes = own.policy.outside.is_some_and(|outside| outside.removes);
 
     Ranking {
         now,
@@ -169,7 +166,10 @@ pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnA
         incumbents: shared.and_then(Record::possibly_published),
         // The desired set of the last pass in which this node could act.
         last: own.last_desired.clone(),
-        unreachable,
+        unreachable: own.observer.unreachable(membership, me, own.name()),
+        has_one_observer: own.observer.is_one_observer_enough(),
+        newcomers: admission::newcomers(membership).collect(),
+        broken_addresses: if removes { own.observer.broken_addresses() } else { &[] },
         probed: Box::new(move |instance| evidence.probed(own, instance)),
         lacks_app,
     }

@@ -1,12 +1,13 @@
 //! What the outside rule remembers about one app. `observing.rs` keeps it up to date.
 //!
-//! The outside rule removes a server from DNS if its two observers cannot reach its public endpoint. An observation is what
+//! The outside rule removes a server from DNS if its observers cannot reach its public endpoint. An observation is what
 //! this node's probes have found about one server or address. Each observer announces its findings in the tag `o.APP`.
 
 pub mod observing;
 mod probes;
 pub mod reachability;
 
+use core::net::IpAddr;
 use std::rc::Rc;
 
 use crate::membership::{Member, Membership};
@@ -28,6 +29,8 @@ pub(super) struct Observations {
     pub reports: Reports,
     /// The servers that the rule has removed, and that no observer has reached since.
     pub removed: Vec<Rc<str>>,
+    /// The same for the single addresses of servers that answer at another one.
+    pub broken_addresses: Box<[IpAddr]>,
     /// The last warning about this node's own instance.
     pub warning: Option<String>,
     /// Set from the event `app-unreachable` until `app-reachable`.
@@ -37,8 +40,20 @@ pub(super) struct Observations {
 impl Observer {
     /// The value of this node's tag `o.APP`. `None` while this node is not an observer.
     pub fn tag(&self) -> Option<String> {
-        let Observations { servers, addresses, removed, .. } = self.0.as_deref()?;
-        Some(outside::tag(servers.as_deref()?, addresses, removed))
+        let Observations { servers, addresses, removed, broken_addresses, reports, .. } =
+            self.0.as_deref()?;
+        let mut removed = removed.clone();
+        removed.extend(broken_addresses.iter().copied().map(outside::subject));
+        Some(outside::tag(servers.as_deref()?, addresses, &removed, reports.is_one_observer_enough()))
+    }
+
+    pub fn broken_addresses(&self) -> &[IpAddr] {
+        self.0.as_ref().map_or(&[], |known| &known.broken_addresses)
+    }
+
+    /// Whether one observer alone decides which servers are unreachable.
+    pub fn is_one_observer_enough(&self) -> bool {
+        self.0.as_ref().is_some_and(|known| known.reports.is_one_observer_enough())
     }
 
     /// Whether the observers cannot reach most servers, so that the port counts as closed on purpose. This node must have

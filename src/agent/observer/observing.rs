@@ -5,6 +5,7 @@
 //! observers are the *reports*, from which every node derives the same [`Verdict`]. A pass calls the three functions below
 //! in their order. `reachability.rs` tells the operator what the reports say.
 
+use core::mem::take;
 use std::rc::Rc;
 
 use super::probes::{address_probe, server_probes};
@@ -49,15 +50,19 @@ pub fn count(Evidence { membership, rules, .. }: Evidence<'_>, apps: &mut [OwnAp
     }
 }
 
-/// Reads each app's reports for the rest of the pass, and updates its list of removed servers from them.
+/// Reads each app's reports for the rest of the pass, and updates its removed servers and addresses from them.
 pub fn read_reports(membership: &Membership, apps: &mut [OwnApp]) {
     for own in apps.iter_mut() {
-        let before =
-            own.observer.0.as_mut().map(|known| core::mem::take(&mut known.removed)).unwrap_or_default();
+        let (before, broken_before) = match &mut own.observer.0 {
+            Some(known) => (take(&mut known.removed), take(&mut known.broken_addresses)),
+            None => Default::default(),
+        };
         let Some(outside) = own.policy.outside else { continue };
-        let reports = Reports::read(own.name(), Some(outside), membership.members());
+        let reports = Reports::read(own.name(), &own.policy, membership.members());
+        let broken = reports.broken_addresses(own.name(), membership.members(), &broken_before);
 
         let known = own.observer.0.get_or_insert_default();
+        known.broken_addresses = broken.into();
         // With `"outside": "warn"`, the rule removes no server.
         if outside.removes {
             let is_removed = |node: &&Rc<str>| match reports.verdict(node) {

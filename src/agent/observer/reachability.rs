@@ -126,12 +126,14 @@ fn reachability(
     } else {
         reports.verdict(me)
     };
+    let has_broken_address = instance.addrs.iter().any(|addr| own.observer.broken_addresses().contains(addr));
+    let verdict = if verdict == Verdict::Reachable && has_broken_address { Verdict::Warn } else { verdict };
     Some(Reachability { verdict, warning: unreachable_text(me, own, reports, instance) })
 }
 
 /// The message that says who cannot reach the instance, or `None` if nobody has complained.
 pub fn unreachable_text(me: &str, own: &OwnApp, reports: &Reports, instance: &Instance) -> Option<String> {
-    let Unreached { observer, addr } = unreached(reports, instance)?;
+    let Unreached { observer, addr, .. } = unreached(reports, instance)?;
     let (who, advice) = match observer {
         Some(observer) => (observer, "check the firewalls of both servers"),
         None => ("the others", "check the firewall, and the address that the app listens on"),
@@ -145,8 +147,10 @@ pub fn unreachable_text(me: &str, own: &OwnApp, reports: &Reports, instance: &In
 
 /// An address of an instance that observers cannot reach.
 pub struct Unreached<'a> {
-    /// The first observer that cannot reach the address, while the observers disagree. `None` if they agree.
-    pub observer: Option<&'a str>,
+    /// The observer that cannot reach the address, unless several agree.
+    observer: Option<&'a str>,
+    /// No observer contradicts the finding.
+    pub is_agreed: bool,
     addr: IpAddr,
 }
 
@@ -156,15 +160,16 @@ pub fn unreached<'a>(reports: &'a Reports, instance: &Instance) -> Option<Unreac
         return None;
     }
     let first = *instance.addrs.first()?;
+    let complaint = reports.complaint(&instance.node);
 
-    // If the observers agree that they cannot reach the server, name no single observer.
     let is_removed = instance.fault == Some(Fault::Unreachable);
     if is_removed || matches!(reports.verdict(&instance.node), Verdict::Warn | Verdict::Remove) {
-        return Some(Unreached { observer: None, addr: first });
+        let observer = if reports.is_one_observer_enough() { complaint } else { None };
+        return Some(Unreached { observer, is_agreed: true, addr: first });
     }
     // Otherwise one observer may fail to reach the server, or the observers may fail to reach one of its addresses.
-    Some(match reports.complaint(&instance.node) {
-        Some(observer) => Unreached { observer: Some(observer), addr: first },
-        None => Unreached { observer: None, addr: reports.unreached_address(instance)? },
+    Some(match complaint {
+        Some(_) => Unreached { observer: complaint, is_agreed: false, addr: first },
+        None => Unreached { observer: None, is_agreed: true, addr: reports.unreached_address(instance)? },
     })
 }

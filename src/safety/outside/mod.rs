@@ -1,4 +1,4 @@
-//! The outside rule: two *observers* probe each server's public endpoint. The server loses its addresses if both fail. That
+//! The outside rule: two *observers* probe each server's public endpoint. An address that they cannot reach leaves DNS. That
 //! finds a server whose own checks pass although visitors cannot reach it, for example because of a firewall.
 //!
 //! An observer keeps one [`Observation`] for each server that it probes, and announces its opinion of each in a tag

@@ -1,7 +1,7 @@
 //! What this node has seen of a server that it observes from outside, and the tag in which it tells the others. It
 //! reports a server after three failed probes in a row, and takes that back once the server has answered for `hold_up`.
 //!
-//! If a server was removed from DNS as unreachable, the tag says so until an observer gets an answer from it. So the
+//! If a server or an address was removed from DNS as unreachable, the tag says so until an observer gets an answer from it. So the
 //! removal outlasts a restart of the app or of an observer.
 
 use core::fmt::Write as _;
@@ -106,20 +106,38 @@ impl Observation {
 /// The value of the tag, such as `1a2b3c4d+,5e6f7a8b!`. Each entry is the hash of a name and a character for the
 /// opinion.
 ///
-/// `removed` lists the servers that the outside rule has taken out of DNS. `addresses` are the observations of single
+/// `removed` lists the subjects that the outside rule has taken out of DNS. `addresses` are the observations of single
 /// addresses of servers that have several. They are listed only if they do not answer, and only in the room that
 /// `servers` leave. An address to which a server has moved is also listed if it answers.
-pub fn tag(servers: &[Observation], addresses: &[Observation], removed: &[Rc<str>]) -> String {
-    let with = |opinion| addresses.iter().filter(move |address| address.opinion == Some(opinion));
-    let mut tag = String::new();
-    let proofs = with(Opinion::Answers).filter(|address| address.is_proof);
-    let observations = proofs.chain(servers).chain(with(Opinion::Fails)).chain(with(Opinion::FirstFailed));
-    for Observation { node, opinion, .. } in observations.take(OBSERVED_MAX) {
+///
+/// With `lists_all_removed`, the tag also has the removed subjects that this node does not observe. A server of a pair so
+/// reminds its only observer after a restart.
+pub fn tag(
+    servers: &[Observation],
+    addresses: &[Observation],
+    removed: &[Rc<str>],
+    lists_all_removed: bool,
+) -> String {
+    let with = |opinion| addresses.iter().filter(move |address| address.opinion == opinion);
+    let proofs = with(Some(Opinion::Answers)).filter(|address| address.is_proof);
+    let unanswered = with(Some(Opinion::Fails)).chain(with(Some(Opinion::FirstFailed))).chain(with(None));
+
+    let mut entries = Vec::new();
+    for Observation { node, opinion, .. } in proofs.chain(servers).chain(unanswered) {
         let stays_removed = *opinion != Some(Opinion::Answers) && removed.contains(node);
         let opinion = if stays_removed { Some(Opinion::Removed) } else { *opinion };
-        let Some(opinion) = opinion else { continue };
+        entries.extend(opinion.map(|opinion| (node, opinion)));
+    }
+    for subject in removed {
+        if lists_all_removed && !servers.iter().chain(addresses).any(|observed| observed.node == *subject) {
+            entries.push((subject, Opinion::Removed));
+        }
+    }
+
+    let mut tag = String::new();
+    for (subject, opinion) in entries.into_iter().take(OBSERVED_MAX) {
         let comma = if tag.is_empty() { "" } else { "," };
-        let _ = write!(tag, "{comma}{:08x}{opinion}", id(node));
+        let _ = write!(tag, "{comma}{:08x}{opinion}", id(subject));
     }
     tag
 }

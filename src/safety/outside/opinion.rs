@@ -2,7 +2,7 @@
 //! For example, `1a2b3c4d+` says that the server answers.
 //!
 //! A server counts as answering if any of its addresses answers. If it has several addresses, each is also observed by
-//! itself, under the name that [`subject`] gives it. An address that fails by itself causes a warning, and no removal.
+//! itself, under the name that [`subject`] gives it.
 
 use core::net::IpAddr;
 use std::rc::Rc;
@@ -22,7 +22,7 @@ names! {
         /// Three probes in a row failed, while another server answers. So the cause is neither a firewall at the
         /// observer nor a mistake in the app's `verify` setting, which would affect all servers.
         FailsWhileOthersAnswer = "!",
-        /// The rule has removed the server, and no observer has got an answer since.
+        /// The rule has removed the server or the address, and no observer has got an answer since.
         Removed = "x",
     }
 }

@@ -1,17 +1,20 @@
 //! Adds up the observers' opinions of one app's servers. A server is removed if both its observers fail to reach it, and
-//! one of them reaches another server. One answer outweighs any number of failures.
+//! one of them reaches another server. In a pair, the one observer is enough while it is reached itself. A single address is
+//! removed if no observer reaches it, while another one of its family is reached. One answer outweighs any number of failures.
 //!
 //! If the app's `outside` setting is `"auto"`, a port that is closed on most servers counts as closed on purpose, for
 //! example by a firewall that admits only a CDN. All servers then count as reachable.
 
 use core::net::IpAddr;
 
+use super::OBSERVERS;
 use super::opinion::{ObserverReport, Opinion, id, subject};
-use super::{OBSERVERS, Outside};
 use crate::limits::OBSERVED_MAX;
 use crate::membership::Member;
+use crate::safety::AppPolicy;
 use crate::safety::ranking::Instance;
 use crate::tags::Name;
+use crate::view;
 
 /// The opinions of all running observers of one app, sorted by server.
 #[derive(Default)]
@@ -19,6 +22,8 @@ pub struct Reports {
     all: Vec<ObserverReport>,
     /// The opinions were dropped, because the port is closed on most servers.
     is_closed_by_choice: bool,
+    /// Only two servers run, and the app has no primary. A wrong move of a primary would stop the writes.
+    is_one_observer_enough: bool,
 }
 
 /// What the reports about one server add up to.
@@ -26,17 +31,17 @@ pub struct Reports {
 pub enum Verdict {
     /// An observer reaches the server, or the port is closed on purpose.
     Reachable,
-    /// No observer reaches the server, but fewer than two have reported a failure.
+    /// No observer reaches the server, but too few have reported a failure.
     Undecided,
     /// The server's observers cannot reach it, but they reach no other server either.
     Warn,
-    /// The server's observers cannot reach it, while at least one of them has reached another server.
+    /// The server's observers cannot reach it, while another server is reached.
     Remove,
 }
 
 impl Reports {
     /// Collects the opinions about the servers of `app` from the tags of the running `members`.
-    pub fn read<'a>(app: &str, outside: Option<Outside>, members: impl Iterator<Item = &'a Member>) -> Self {
+    pub fn read<'a>(app: &str, policy: &AppPolicy, members: impl Iterator<Item = &'a Member>) -> Self {
         let mut reports = Vec::new();
         let mut servers = Vec::new();
         // A member that is not `heard` runs only according to the state file, so its tags may be old.
@@ -50,9 +55,10 @@ impl Reports {
         reports.dedup_by(|a, b| a.id == b.id && a.observer == b.observer);
         reports.shrink_to_fit();
 
-        let reports = Self { all: reports, is_closed_by_choice: false };
-        if outside.is_some_and(|outside| outside.is_auto) && reports.are_most_closed(&servers) {
-            return Self { all: Vec::new(), is_closed_by_choice: true };
+        let is_one_observer_enough = servers.len() == 2 && !policy.has_primary();
+        let reports = Self { all: reports, is_closed_by_choice: false, is_one_observer_enough };
+        if policy.outside.is_some_and(|outside| outside.is_auto) && reports.are_most_closed(&servers) {
+            return Self { is_closed_by_choice: true, ..Self::default() };
         }
         reports
     }
@@ -83,14 +89,26 @@ impl Reports {
         self.is_closed_by_choice
     }
 
+    pub fn is_one_observer_enough(&self) -> bool {
+        self.is_one_observer_enough
+    }
+
     /// The verdict on `node`. One answer outweighs any number of failures.
     pub fn verdict(&self, node: &str) -> Verdict {
         let reports = self.about(node);
         let has = |opinion| reports.clone().any(|report| report.opinion == opinion);
         let failures = reports.clone().filter(|report| report.opinion.is_failure()).count();
+        let is_confirmed = if self.is_one_observer_enough {
+            reports
+                .clone()
+                .any(|report| report.opinion.is_failure() && self.has(&report.observer, Opinion::Answers))
+        } else {
+            failures >= OBSERVERS && has(Opinion::FailsWhileOthersAnswer)
+        };
+
         if has(Opinion::Answers) || self.is_closed_by_choice {
             Verdict::Reachable
-        } else if has(Opinion::Removed) || (failures >= OBSERVERS && has(Opinion::FailsWhileOthersAnswer)) {
+        } else if has(Opinion::Removed) || is_confirmed {
             Verdict::Remove
         } else if failures >= OBSERVERS {
             Verdict::Warn
@@ -112,18 +130,64 @@ impl Reports {
 
     /// The name of the first observer that does not reach the server.
     pub fn complaint(&self, node: &str) -> Option<&str> {
-        self.about(node).find(|report| report.opinion != Opinion::Answers).map(|report| &*report.observer)
+        let mut complaints = self.about(node).filter(|report| report.opinion != Opinion::Answers);
+        complaints.find(|report| *report.observer != *node).map(|report| &*report.observer)
     }
 
     /// An address of the instance that one of its observers fails to reach, and none reaches.
     pub fn unreached_address(&self, instance: &Instance) -> Option<IpAddr> {
-        instance.addrs.iter().copied().find(|addr| {
-            let subject = subject(*addr);
-            // Observers list a single address only if they do not reach it. So if it is listed by as many observers as
-            // the server is, none of them reaches it.
-            self.about(&subject).any(|report| report.opinion.is_failure())
-                && self.about(&subject).count() >= self.about(&instance.node).count()
-        })
+        instance.addrs.iter().copied().find(|&addr| self.fails_at(&instance.node, addr))
+    }
+
+    /// The addresses that are broken although their servers answer at another one. An address in `before` stays broken
+    /// until an observer reaches it.
+    pub fn broken_addresses<'a>(
+        &self,
+        app: &str,
+        members: impl Iterator<Item = &'a Member>,
+        before: &[IpAddr],
+    ) -> Vec<IpAddr> {
+        let has_complaint = self.all.iter().any(|report| report.opinion != Opinion::Answers);
+        if self.is_closed_by_choice || (!has_complaint && before.is_empty()) {
+            return Vec::new();
+        }
+
+        let (mut reached, mut unreached) = (Vec::new(), Vec::new());
+        for member in members {
+            let addrs = view::app_addresses(member, app);
+            for &addr in &addrs {
+                if self.reaches(&member.name, addr) {
+                    reached.push(addr);
+                } else if addrs.len() > 1 {
+                    unreached.push((&*member.name, addr));
+                }
+            }
+        }
+
+        let mut broken = Vec::new();
+        for (node, addr) in unreached {
+            let has_replacement = reached.iter().any(|other| other.is_ipv4() == addr.is_ipv4());
+            let breaks = has_replacement && self.has(node, Opinion::Answers) && self.fails_at(node, addr);
+            if breaks || before.contains(&addr) || self.has(&subject(addr), Opinion::Removed) {
+                broken.push(addr);
+            }
+        }
+        broken
+    }
+
+    /// Whether an observer reaches `node` at this address. An observer lists a single address only if it does not.
+    fn reaches(&self, node: &str, addr: IpAddr) -> bool {
+        let subject = subject(addr);
+        let complaints = self.about(&subject).filter(|report| report.opinion != Opinion::Answers);
+        let mut answers = self.about(node).filter(|report| report.opinion == Opinion::Answers);
+        answers.any(|answer| complaints.clone().all(|complaint| complaint.observer != answer.observer))
+    }
+
+    /// Whether an observer reports this address of `node`, and none reaches it.
+    fn fails_at(&self, node: &str, addr: IpAddr) -> bool {
+        let is_reported =
+            |report: &ObserverReport| report.opinion.is_failure() || report.opinion == Opinion::Removed;
+        self.about(&subject(addr)).any(is_reported) && !self.reaches(node, addr)
     }
 
     /// Whether any observer has this opinion of `node`.

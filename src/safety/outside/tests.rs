@@ -1,7 +1,9 @@
 use super::opinion::{Opinion, id};
 use super::*;
 use crate::membership::Member;
+use crate::safety::tests::policy;
 use crate::safety::verify::LastProbe;
+use crate::safety::{AllDown, MinUp};
 use crate::time::Instant;
 use crate::wire::serf;
 
@@ -47,8 +49,8 @@ fn the_tags_of_two_observers_give_the_verdict() {
         ("!!", "", Verdict::Undecided),
         ("-", "é", Verdict::Undecided),
     ] {
-        let members = [observer("fra1", first), observer("nyc1", second)];
-        let reports = Reports::read("web", None, members.iter());
+        let members = [observer("fra1", first), observer("nyc1", second), observer("par1", "")];
+        let reports = Reports::read("web", &policy(MinUp::Count(1), AllDown::Best), members.iter());
         assert_eq!(reports.verdict("par1"), verdict, "{first} {second}");
         assert_eq!(reports.verdict("fra1"), Verdict::Undecided);
     }

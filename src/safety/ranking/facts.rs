@@ -142,7 +142,8 @@ impl Ranking<'_> {
             return Some(Fault::Silent);
         }
         // Case `forced-reachable`: `picored app up` overrides the outside rule.
-        let is_unreachable = self.unreachable.contains(&server.node) && server.is_up() && !server.forced;
+        let is_listed = self.unreachable.contains(&server.node) || self.newcomers.contains(&server.node);
+        let is_unreachable = is_listed && server.is_up() && !server.forced;
         if is_unreachable { Some(Fault::Unreachable) } else { None }
     }
 

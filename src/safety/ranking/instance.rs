@@ -118,7 +118,7 @@ pub enum Probe {
 pub enum Fault {
     /// The deadtime rule: neither its node nor its public endpoint answers.
     Silent,
-    /// The outside rule: two observers cannot reach its public endpoint.
+    /// The outside rule: its observers cannot reach its public endpoint.
     Unreachable,
 }
 

@@ -23,6 +23,7 @@ pub mod steadiness;
 pub mod tags;
 mod verdict;
 
+use core::net::IpAddr;
 use std::rc::Rc;
 
 use super::max_remove::RemovalHistory;
@@ -71,6 +72,12 @@ pub struct Ranking<'a> {
     pub last: Option<Addresses>,
     /// The servers that were removed because their observers cannot reach them.
     pub unreachable: Vec<Rc<str>>,
+    /// That finding is from a single observer, whose own firewall may be at fault.
+    pub has_one_observer: bool,
+    /// The new servers, which count as unreachable until an observer has reached them.
+    pub newcomers: Vec<Rc<str>>,
+    /// The addresses that no observer reaches, although their servers answer at another one.
+    pub broken_addresses: &'a [IpAddr],
     /// Returns what this node's pings and probes have found about a server.
     pub probed: Box<dyn Fn(&Instance) -> Probed + 'a>,
     /// Whether a member is a picored that has neither this app nor a handler for it.

@@ -2,11 +2,13 @@
 //! back. The stranger rule keeps servers that this node has never seen alive. max_remove limits the share of addresses
 //! that go within five minutes.
 
+use std::borrow::Cow;
+
 use super::choice::{Chooser, decide, withdrawal};
-use super::instance::Instance;
+use super::instance::{Fault, Instance};
 use super::outage::LastOutage;
 use super::position::Stage;
-use super::{Memory, Ranking};
+use super::{Memory, Rank, Ranking};
 use crate::membership::State;
 use crate::safety::addresses::{self, Address, Addresses, union};
 use crate::safety::stranger::{self, AddressOwner};
@@ -156,14 +158,15 @@ impl Ranking<'_> {
         let private = self.private_servers(servers, published.as_deref().unwrap_or_default());
         // Case `barred`: no rule publishes a server with old data, or a standby that may accept writes.
         let is_eligible = |server: &&Instance| !server.is_barred() && !private.contains(server);
-        // The list is copied only if some server must be left out.
-        let eligible: Vec<Instance>;
-        let instances = if servers.iter().all(|server| is_eligible(&server)) {
-            servers
-        } else {
+        // The list is copied only if it has to change.
+        let mut eligible = Cow::Borrowed(servers);
+        if !servers.iter().all(|server| is_eligible(&server)) {
             eligible = servers.iter().filter(is_eligible).cloned().collect();
-            &eligible
-        };
+        }
+        if let Some(index) = self.last_resort(&eligible) {
+            eligible.to_mut()[index].fault = None;
+        }
+        let instances = &*eligible;
 
         if let Some(reason) = self.reason_to_wait(servers, instances, published.is_some(), job) {
             return Decision { guard: Some(reason), ..Decision::default() };
@@ -181,6 +184,7 @@ impl Ranking<'_> {
             follows_outage: memory.outage != LastOutage::LongAgo,
         };
         let mut decision = decide(&chooser);
+        self.drop_broken_addresses(instances, &mut decision);
         if decision.desired == published {
             decision.desired.clone_from(&published); // shares the allocation
         }
@@ -195,6 +199,40 @@ impl Ranking<'_> {
         }
         hold_private(&mut decision, &private);
         decision
+    }
+
+    /// Case `last-unreachable`: a server that only one observer has found unreachable is published again while all others
+    /// fail. A wrong finding then costs capacity, but no visitor. Returns the server's index.
+    fn last_resort(&self, servers: &[Instance]) -> Option<usize> {
+        let fails = |server: &Instance| matches!(server.verdict().rank(), Rank::Failing | Rank::Dead);
+        if !self.has_one_observer || !servers.iter().all(fails) {
+            return None;
+        }
+        servers.iter().position(|server| {
+            server.fault == Some(Fault::Unreachable) && !self.newcomers.contains(&server.node)
+        })
+    }
+
+    /// Case `broken-address`: an address that no observer reaches goes, while a server that may serve has another desired
+    /// address of that family. `picored app up` overrides that.
+    fn drop_broken_addresses(&self, servers: &[Instance], decision: &mut Decision) {
+        let Some(desired) = decision.desired.as_ref().filter(|_| !self.broken_addresses.is_empty()) else {
+            return;
+        };
+        let (mut broken, mut working) = (Vec::new(), Vec::new());
+        for server in servers {
+            for &addr in server.addrs.iter().filter(|&&addr| addresses::contains(desired, addr)) {
+                if self.broken_addresses.contains(&addr) && !server.forced {
+                    broken.push(addr);
+                } else if server.verdict().rank() <= Rank::Impaired {
+                    working.push(addr);
+                }
+            }
+        }
+
+        broken.retain(|addr| working.iter().any(|other| other.is_ipv4() == addr.is_ipv4()));
+        decision.desired =
+            Some(desired.iter().filter(|address| !broken.contains(&address.addr)).cloned().collect());
     }
 
     /// Why no set can be chosen yet. `eligible` are those of the `servers` that may be published.

@@ -3,6 +3,8 @@
 //! A cluster is written as its servers, such as `+up, down q=failing`. A `+` marks a published one. Then come the value
 //! of `a.web`, other tags by their letter, and what the first server has found.
 
+use core::net::IpAddr;
+
 use super::*;
 use crate::check::attempt::Unexpected;
 use crate::membership::Membership;
@@ -18,6 +20,7 @@ struct Node {
     may_act: Result<(), Reason>,
     has_majority: bool,
     has_job: bool,
+    broken_addresses: Vec<IpAddr>,
     memory: Memory,
 }
 
@@ -42,6 +45,7 @@ fn node() -> Node {
         may_act: Ok(()),
         has_majority: true,
         has_job: true,
+        broken_addresses: Vec::new(),
         memory: Memory::default(),
     }
 }
@@ -76,7 +80,7 @@ fn member(number: u8, text: &str) -> Member {
             ("doubtful", _) => {}
             (
                 "answers" | "open" | "unreachable" | "lately" | "forgotten" | "no-app" | "no-text"
-                | "forbids",
+                | "forbids" | "newcomer",
                 _,
             ) => {}
             _ => panic!("unknown word {word}"),
@@ -144,6 +148,9 @@ impl Node {
             incumbents: published.clone(),
             last: published.clone(),
             unreachable: those("unreachable").iter().map(|address| address.node.clone()).collect(),
+            has_one_observer: servers.len() == 2,
+            newcomers: those("newcomer").iter().map(|address| address.node.clone()).collect(),
+            broken_addresses: &self.broken_addresses,
             probed: Box::new(probed),
             lacks_app: |_, _| true,
         };
@@ -399,4 +406,33 @@ fn a_server_checks_sooner_while_another_changes_to_the_opposite_state() {
             "{other}"
         );
     }
+}
+
+#[test]
+fn a_server_that_only_its_partner_cannot_reach_returns_while_that_one_fails() {
+    node().expect("+down q=failing, up unreachable", &[2]);
+    node().expect("+down, up unreachable", &[2]);
+
+    for partner in ["+up", "+unknown", "+maint", "+down q=recovered"] {
+        node().expect(&format!("{partner}, up unreachable"), &[1]);
+    }
+    node().expect("+down q=failing, up unreachable newcomer", &[1]);
+    node().expect("+down q=failing, up unreachable, +down q=failing", &[1, 3]);
+}
+
+#[test]
+fn a_broken_address_goes_while_another_one_of_its_family_may_serve() {
+    let broken = || Node { broken_addresses: vec![ip(2)], ..node() };
+    let both = format!("p={},2001:db8::2", ip(2));
+    let has_broken = |cluster: String| {
+        let desired = broken().rank(&cluster).overall.desired.expect("a set");
+        assert!(desired.iter().any(|address| address.addr.is_ipv6()), "{cluster}");
+        addresses::contains(&desired, ip(2))
+    };
+
+    assert!(!has_broken(format!("+up, +up {both}")));
+    assert!(!has_broken(format!("+unknown, +up {both}")));
+    assert!(has_broken(format!("+down, +up {both}")));
+    assert!(has_broken(format!("up p=2001:db8::1, +up {both}")));
+    assert!(has_broken(format!("+up, +up! {both}")));
 }

@@ -111,7 +111,15 @@ impl World {
         }
         let failing =
             self.nodes.iter().filter(|other| other.index != node.index && !self.has_path(other, node));
-        failing.count() >= if node.is_new { 1 } else { 2 }
+        failing.count() >= if node.is_new { 1 } else { 2 } || self.is_banned_by_partner(node)
+    }
+
+    /// Whether a firewall keeps out the only other running server, whose finding is enough unless the app has a primary.
+    fn is_banned_by_partner(&self, node: &Node) -> bool {
+        let mut others = self.nodes.iter().filter(|other| other.index != node.index && other.is_running());
+        let (Some(partner), None) = (others.next(), others.next()) else { return false };
+        let has_primary = self.settings.backup.as_ref().is_some_and(|backup| backup.publish_max == 1);
+        !has_primary && self.net.firewalls.contains(&(partner.index, node.index))
     }
 
     /// Whether it would store writes as a standby, has never got the data that picored copies, or has come back without it.

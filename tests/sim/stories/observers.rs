@@ -1,7 +1,10 @@
 //! The outside rule: a server that is well inside, but that nobody reaches.
 
+use std::net::IpAddr;
+
 use picored::delivery::{Config, EventKind, Mode};
 use picored::safety::outside::Outside;
+use picored::safety::ranking::publish_limit::PublishLimit;
 
 use crate::engine::node::Health;
 use crate::engine::world::{Down, World};
@@ -131,29 +134,83 @@ fn a_forgotten_firewall_shows_within_seconds_and_does_not_delay_the_first_run() 
 
 #[test]
 fn a_firewall_that_bans_one_observer_removes_nobody() {
-    for nodes in [2, 3, 5] {
+    for nodes in [3, 5] {
         let mut world = cluster(first_seed(), nodes);
         world.net.firewalls.insert((1, 0));
         world.run_for(mins(30));
         assert_says(&mut world, "n1", "n2 cannot reach");
         assert_no_removal(&world);
-        // A pair has no second observer to contradict it.
-        assert_eq!(mails(&world), if nodes == 2 { &["app-unreachable web n1"][..] } else { &[] });
+        assert_eq!(mails(&world), [""; 0]);
     }
 }
 
+/// The partner's finding is wrong here, because visitors do reach the server.
 #[test]
-fn in_a_pair_a_closed_port_is_an_alert_and_removes_nobody() {
+fn in_a_pair_a_ban_of_the_partner_costs_no_visitor() {
+    for_seeds(5, |seed| {
+        for fault in [Health::Down, Health::Wrong, Health::Hang] {
+            let mut world = automatic(seed, 2);
+            world.net.firewalls.insert((1, 0));
+            time_until(&mut world, "n1", false);
+            assert_says(&mut world, "n1", "n2 cannot reach");
+
+            world.set_health("n2", "web", fault);
+            world.expect_within(secs(90), "n1 replaces n2", |world| world.records("web") == ["n1"]);
+            world.run_for(mins(5));
+            assert_eq!(world.records("web"), ["n1"]);
+        }
+    });
+}
+
+#[test]
+fn in_a_pair_a_server_with_a_closed_port_leaves_and_returns() {
     for_seeds(5, |seed| {
         let mut world = automatic(seed, 2);
         world.block_apps("n2");
+        assert!(time_until(&mut world, "n2", false) <= mins(2));
         world.run_for(mins(3));
         assert_eq!(mails(&world), ["app-unreachable web n2"]);
 
         world.heal();
+        assert!(time_until(&mut world, "n2", true) < mins(1));
         world.run_for(mins(2));
         assert_eq!(mails(&world), ["app-unreachable web n2", "app-reachable web n2"]);
-        assert_no_removal(&world);
+        assert_eq!(removals(&world), 1);
+    });
+}
+
+#[test]
+fn in_a_pair_a_primary_with_a_closed_port_is_only_an_alert() {
+    let mut world = unstarted(first_seed(), 2, true);
+    world.settings.backup = Some(PublishLimit::new(1, vec!["n1".into()]));
+    let mut world = at_rest(world);
+    world.block_apps("n1");
+    world.run_for(mins(10));
+    assert_eq!(world.records("web"), ["n1"]);
+    assert_eq!(mails(&world), ["app-unreachable web n1"]);
+}
+
+/// Asserts that no run has written `addr` while one of the servers restarted.
+fn assert_out_through_restarts(world: &mut World, addr: IpAddr) {
+    let writes = world.outside.writes.len();
+    for name in world.names() {
+        world.crash(&name, Down::Process);
+        world.start(&name);
+        world.run_for(mins(3));
+    }
+    let is_added = world.outside.writes[writes..].iter().any(|write| write.addrs.contains(&addr));
+    assert!(!is_added, "{}", world.picture());
+}
+
+#[test]
+fn in_a_pair_a_restart_brings_no_unreachable_server_back() {
+    for_seeds(8, |seed| {
+        let mut world = automatic(seed, 2);
+        world.block_apps("n2");
+        time_until(&mut world, "n2", false);
+        world.run_for(secs(10));
+        let addr = world.node("n2").addr.ip();
+        assert_out_through_restarts(&mut world, addr);
     });
 }
 
@@ -280,21 +337,41 @@ fn dual_stack(seed: u64, nodes: usize) -> World {
 }
 
 #[test]
-fn one_address_that_nobody_reaches_is_a_warning_on_all_nodes() {
-    // In the last case only one observer can try it.
-    for (nodes, without_ipv6) in [(2, None), (3, None), (5, None), (3, Some("n3"))] {
-        let mut world = dual_stack(first_seed(), nodes);
-        without_ipv6.iter().for_each(|name| world.node_mut(name).lacks_ipv6_route = true);
-        world.node_mut("n2").refuses_ipv6 = true;
-        world.run_for(mins(2));
-        assert_says(&mut world, "n2", "the others cannot reach http://[2001:db8::2]:443/ here");
-        assert_says(&mut world, "n1", "the others cannot reach n2 at http://[2001:db8::2]:443/");
-        world.node_mut("n2").refuses_ipv6 = false;
-        world.run_for(mins(1));
-        assert!(texts(&mut world, "n1").iter().all(|reply| !reply.contains("cannot reach")));
-        assert_eq!(world.count("outside-failed"), 1);
-        assert_no_removal(&world);
-    }
+fn one_address_that_nobody_reaches_leaves_until_it_answers() {
+    let addr: IpAddr = "2001:db8::2".parse().expect("an address");
+    let count = |world: &World| world.outside.records("web").len();
+    for_seeds(4, |seed| {
+        // In the last case only one observer can try it.
+        for (nodes, without_ipv6) in [(2, None), (3, None), (5, None), (3, Some("n3"))] {
+            let mut world = dual_stack(seed, nodes);
+            without_ipv6.iter().for_each(|name| world.node_mut(name).lacks_ipv6_route = true);
+            world.node_mut("n2").refuses_ipv6 = true;
+            world.expect_within(mins(2), "it is out", |world| !world.outside.records("web").contains(&addr));
+            world.run_for(secs(30));
+            assert_eq!(count(&world), 2 * nodes - 1);
+            assert_says(&mut world, "n2", "the others cannot reach http://[2001:db8::2]:443/ here");
+            assert_says(&mut world, "n1", "the others cannot reach n2 at http://[2001:db8::2]:443/");
+            assert_eq!(mails(&world), ["app-unreachable web n2"]);
+            assert_out_through_restarts(&mut world, addr);
+
+            world.node_mut("n2").refuses_ipv6 = false;
+            world.expect_within(mins(1), "it is back", |world| count(world) == 2 * nodes);
+            world.run_for(mins(1));
+            assert!(texts(&mut world, "n1").iter().all(|reply| !reply.contains("cannot reach")));
+            assert_eq!(mails(&world), ["app-unreachable web n2", "app-reachable web n2"]);
+        }
+    });
+}
+
+#[test]
+fn a_family_that_is_reached_nowhere_stays() {
+    let mut world = unstarted(first_seed(), 3, true).with(|settings| settings.dual_stack = true);
+    world.nodes.iter_mut().for_each(|node| node.refuses_ipv6 = true);
+    let mut world = at_rest(world);
+    world.run_for(mins(10));
+    assert_says(&mut world, "n2", "the others cannot reach http://[2001:db8::2]:443/ here");
+    assert_eq!(mails(&world), [""; 0]);
+    assert_no_removal(&world);
 }
 
 #[test]

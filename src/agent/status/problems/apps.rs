@@ -97,7 +97,7 @@ impl<'a> View<'a> {
         problems: &mut Vec<Problem<'a>>,
     ) {
         let (app, overall) = (&*decision.name, &decision.overall);
-        let reports = Reports::read(app, own.policy.outside, self.facts.membership.members());
+        let reports = Reports::read(app, &own.policy, self.facts.membership.members());
 
         for instance in &decision.instances {
             let node = &instance.node;

@@ -41,7 +41,7 @@ impl View<'_> {
         known.sort_unstable();
 
         // What the observers say about the app's servers.
-        let reports = Reports::read(own.name(), own.policy.outside, self.facts.membership.members());
+        let reports = Reports::read(own.name(), &own.policy, self.facts.membership.members());
         known.iter().map(|entry| self.why_address(own, decision, &reports, entry)).collect()
     }
 
@@ -92,9 +92,9 @@ impl View<'_> {
 
         if let Some(text) = unreachable_text(&self.facts.identity.node, own, reports, instance) {
             remarks += &format!("; {text}");
-            // `observer` names a single observer only while they disagree. A silent server has the flag already.
-            let observers_agree = unreached(reports, instance).is_some_and(|found| found.observer.is_none());
-            if observers_agree && !instance.is_silent() {
+            // A silent server has the flag already.
+            let is_agreed = unreached(reports, instance).is_some_and(|found| found.is_agreed);
+            if is_agreed && !instance.is_silent() {
                 flags.push(Flag::Unreachable);
             }
         }
