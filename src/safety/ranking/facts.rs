@@ -76,6 +76,8 @@ impl Ranking<'_> {
             announced.untried = Some(Untried::TagsMissing);
         }
         announced.is_in_doubt = announced.is_in(self.doubtful);
+        announced.has_just_returned =
+            announced.absences.returned.is_some_and(|at| self.now < at + self.policy.hold_up);
         let probed = (self.probed)(&announced);
         let tagged = core::mem::take(&mut announced.addrs).into_vec();
         let addrs = self.addresses_of(&announced, tagged, probed);

@@ -75,6 +75,8 @@ pub struct Instance {
     pub(in crate::safety) is_in_doubt: bool,
     /// The server's node failed less than `node_down_after` ago.
     pub(in crate::safety) has_just_vanished: bool,
+    /// The server's node came back less than `hold_up` ago. After a freeze, its state may be from before that.
+    pub(in crate::safety) has_just_returned: bool,
     /// The result of the verify rule's probe. It matters while the server's own node does not check the app.
     pub(in crate::safety) probe: Probe,
     /// The verify rule's probe has found an open port, but no sign that the app works.
@@ -193,9 +195,10 @@ impl Instance {
 /// Servers that only a probe can judge.
 impl Instance {
     /// Whether only a probe can tell if it serves: its node failed or cannot start a check, while the app was neither
-    /// down nor in maintenance. The same holds for a server that is in doubt, and is suspected or has no check result yet.
+    /// down nor in maintenance. The same holds for a server that is in doubt, and is suspected, has just returned, or has no
+    /// check result yet.
     pub fn may_still_serve(&self) -> bool {
-        let is_unconfirmed = self.awaits_check() || self.member == State::Suspect;
+        let is_unconfirmed = self.awaits_check() || self.member == State::Suspect || self.has_just_returned;
         let is_unchecked = self.untried.is_some() || (self.is_in_doubt && is_unconfirmed);
         (self.member == State::Dead || (self.member.is_running() && is_unchecked)) && self.may_be_up()
     }
@@ -505,6 +508,7 @@ impl Instance {
             is_published: false,
             is_in_doubt: false,
             has_just_vanished: false,
+            has_just_returned: false,
             probe: Probe::Failed,
             is_only_open: false,
         }

@@ -76,6 +76,7 @@ fn member(number: u8, text: &str) -> Member {
             ("suspect", _) => member.state = State::Suspect,
             ("unheard", _) => member.heard = false,
             ("joined", _) => member.since = at(95),
+            ("returned", secs) => member.absences.returned = Some(at(secs.parse().unwrap())),
             ("moved", _) => member.seen_at = Some(ip(77)),
             ("doubtful", _) => {}
             (
@@ -193,6 +194,10 @@ fn an_address_that_a_run_may_have_removed_is_not_written_again_unless_it_may_ser
     node().expect("+up, +up suspect", &[1, 2]);
     node().expect("+up, +up suspect doubtful", &[1]);
     node().expect("+up, +up suspect doubtful answers", &[1, 2]);
+
+    node().expect("+up, +up returned=95 doubtful", &[1]);
+    node().expect("+up, +up returned=95 doubtful answers", &[1, 2]);
+    node().expect("+up, +up returned=85 doubtful", &[1, 2]);
 
     let unprobed = || Node { policy: AppPolicy { verify: None, ..node().policy }, ..node() };
     unprobed().expect("+up, +unknown doubtful", &[1, 2]);
