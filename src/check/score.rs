@@ -54,8 +54,8 @@ impl Score {
         if failure.is_late {
             self.answers_until = Some(now + silence_max(config));
         } else if !self.still_answers(now) && !failure.has_timed_out {
-            // The app has given no right answer for `silence_max`, and has not timed out either. That is a plain outage
-            // and not an overload, so the record starts afresh.
+            // The app has given no right answer for `silence_max`, and has not timed out lately either. That is a plain
+            // outage and not an overload, so the record starts afresh.
             self.trouble = Some(Box::new(Trouble::of_one_outage()));
         }
 
@@ -122,7 +122,7 @@ impl Config {
 }
 
 /// How long a check must pass until its failures are forgotten: 5 minutes by default.
-fn calm_time(config: &CheckConfig) -> Duration {
+pub(super) fn calm_time(config: &CheckConfig) -> Duration {
     // Each pass takes off one point, so this is the time that a flaky check needs to lose all its points.
     (config.fastinter * u32::from(FLAKY_POINTS)).min(CALM_TIME_MAX)
 }

@@ -67,7 +67,7 @@ pub struct FailedRun<'a> {
     pub delay: Option<Duration>,
     /// The check is down, because it has failed `fall` times in a row.
     pub is_down: bool,
-    /// A run has timed out since the last pass.
+    /// A run has timed out lately, and none has passed since.
     pub has_timed_out: bool,
 }
 

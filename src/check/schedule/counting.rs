@@ -12,7 +12,7 @@ use super::late::WAIT_MAX;
 use crate::check::AppState;
 use crate::check::attempt::{Outcome, Target};
 use crate::check::loss::Visit;
-use crate::check::score::{Score, silence_max};
+use crate::check::score::{Score, calm_time, silence_max};
 use crate::check::trouble::{FailedRun, TroubleLevel};
 use crate::time::{Instant, duration};
 
@@ -82,9 +82,14 @@ impl Schedule {
 
     /// Asks for a late answer while runs time out, or gives that up.
     fn follow_timeouts(&mut self, now: Instant, outcome: &Outcome, run: &EndedRun) {
-        self.has_timed_out = !outcome.passed() && (self.has_timed_out || run.is_timeout);
+        if outcome.passed() {
+            self.timeout_counts_until = Instant::ZERO;
+        } else if run.is_timeout {
+            self.timeout_counts_until = now + calm_time(&self.config);
+        }
         // An app that gives errors at once may still answer its other requests late.
-        let may_be_slow = run.is_timeout || (self.has_timed_out && self.score.still_answers(now));
+        let may_be_slow =
+            run.is_timeout || (now < self.timeout_counts_until && self.score.still_answers(now));
 
         if outcome.passed() || matches!(outcome, Outcome::Closed(_)) {
             self.late.cancel(now);
@@ -137,7 +142,7 @@ impl Schedule {
             was_busy: self.was_busy(),
             delay: self.delay_of(now, run),
             is_down: self.streak.state == AppState::Down,
-            has_timed_out: self.has_timed_out,
+            has_timed_out: now < self.timeout_counts_until,
         };
         self.score.handle_failure(now, &self.config, &failure);
     }

@@ -44,8 +44,8 @@ pub struct Schedule {
     /// Whether the next result is a retry. With `confirms_fall`, an error response is retried once before it takes the
     /// check down.
     is_confirming: bool,
-    /// A run has used up its `timeout` since the last pass.
-    has_timed_out: bool,
+    /// Until when the last run that has used up its `timeout` is a sign of load. A pass ends that.
+    timeout_counts_until: Instant,
     pub(super) late: LateRequest,
     /// Decides whether a run may start early, or become overdue.
     hang_watch: HangWatch,
@@ -112,7 +112,7 @@ impl Schedule {
             config,
             is_hurried: false,
             is_confirming: false,
-            has_timed_out: false,
+            timeout_counts_until: Instant::ZERO,
             late: LateRequest::default(),
             hang_watch: HangWatch::default(),
             last: None,
