@@ -7,7 +7,7 @@
 
 use core::time::Duration;
 
-use super::tag::{self, Availability, Tag};
+use super::tag::{self, Availability, Hash, Tag};
 use crate::membership::{Member, State};
 use crate::time::Instant;
 
@@ -62,6 +62,7 @@ impl LinePlace {
 }
 
 /// The tags with the name `key` of the members that stand ahead of `node`. `last_run` is the number in that node's tag.
+/// A member that pauses after a failed run gives up its place, so that an untried node is ready before it tries again.
 pub fn ahead_of<'a>(
     members: &'a [&'a Member],
     key: &'a str,
@@ -74,7 +75,10 @@ pub fn ahead_of<'a>(
         if member.state != State::Alive || *member.name == *node {
             return None;
         }
-        Tag::of(member, key).filter(|tag| tag::rank(handler, &member.name, tag.number) > own_rank)
+        let tag = Tag::of(member, key)?;
+        let has_failed = tag.state == Availability::Paused && tag.hash == Hash::Unknown;
+        let is_ahead = !has_failed && tag::rank(handler, &member.name, tag.number) > own_rank;
+        is_ahead.then_some(tag)
     })
 }
 
@@ -88,7 +92,6 @@ pub fn is_in_reserve(members: &[&Member], key: &str, node: &str, tag: Tag) -> bo
 mod tests {
     use super::Availability::{Idle, Paused, Unable};
     use super::*;
-    use crate::delivery::inputs::tag::Hash;
 
     fn at(secs: u64) -> Instant {
         Instant::ZERO + Duration::from_secs(secs)
