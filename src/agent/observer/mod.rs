@@ -10,6 +10,7 @@ pub mod reachability;
 use core::net::IpAddr;
 use std::rc::Rc;
 
+use crate::check::AppState;
 use crate::membership::{Member, Membership};
 use crate::safety::outside::{self, Observation, Reports};
 use crate::tags::Name;
@@ -70,10 +71,18 @@ impl Observer {
         if removed.is_empty() {
             return Vec::new();
         }
-        let observers = observers(membership, me, app);
+        let mut observers = observers(membership, me, app);
+        // A node that is just starting will observe in a moment.
+        let starting = membership.members().filter(|member| is_starting(member, app));
+        observers.extend(starting.map(|member| &*member.name));
+
         let is_observed = |node: &&Rc<str>| observers.iter().any(|other| **other != ***node);
         removed.iter().filter(is_observed).cloned().collect()
     }
+}
+
+fn is_starting(member: &Member, app: &str) -> bool {
+    member.state.is_running() && member.tags().get(Name::App(app)) == Some(AppState::Unknown.as_str())
 }
 
 /// The nodes that can observe `app`, sorted. This node is always among them.
