@@ -217,6 +217,16 @@ fn an_app_that_is_slow_after_another_fault_is_found_within_two_minutes() {
 }
 
 #[test]
+fn an_app_that_was_slow_and_then_gives_only_errors_stops_counting_as_slow() {
+    let mut server = Server::new(1, |_| ());
+    server.delay = secs(7);
+    assert!(server.time_until(secs(120), |app| app.findings().is_slow).is_some());
+
+    (server.failure_share, server.delay) = (1.0, Duration::ZERO);
+    assert!(server.time_until(secs(330), |app| !app.findings().is_slow).is_some());
+}
+
+#[test]
 fn a_lost_request_does_not_delay_noticing_a_recovery() {
     for hang in (20..200).step_by(7) {
         let mut server = Server::new(1, |_| ());
