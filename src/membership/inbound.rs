@@ -185,7 +185,9 @@ impl Membership {
         // since it stopped answering (`seen_at`). The source then proves nothing: after a change of address, a router
         // may go on putting the old address on the member's datagrams, while its TCP connections already have the new
         // one.
-        if member.seen_at.is_none() && self.is_known_source(from.ip()) {
+        // Nor does it prove that a new address takes calls: behind a carrier's NAT, a member can only call out.
+        let was_never_reached = member.has_unproven_address() && !member.has_acked;
+        if member.seen_at.is_none() && !was_never_reached && self.is_known_source(from.ip()) {
             return false;
         }
 

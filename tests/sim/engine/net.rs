@@ -98,6 +98,8 @@ pub struct Net {
     pub lossy_node: Option<(usize, f64)>,
     /// This node's gossip gets through only by UDP.
     pub without_streams: Option<usize>,
+    /// The streams that this node opens get through even where gossip is blocked, as through a carrier's NAT.
+    pub calls_out: Option<usize>,
     pub streams: BTreeMap<u64, Stream>,
     streams_made: u64,
     rng: Rng,
@@ -119,6 +121,7 @@ impl Net {
             drops_datagrams: false,
             lossy_node: None,
             without_streams: None,
+            calls_out: None,
             streams: BTreeMap::new(),
             streams_made: 0,
             rng: Rng::new(seed),
@@ -234,7 +237,8 @@ impl Net {
     ) -> Option<Instant> {
         let cut = self.is_shut(from, to) || self.is_shut(to, from);
         let stream = self.streams.get_mut(&number)?;
-        stream.broken |= cut || [Some(from), Some(to)].contains(&self.without_streams);
+        let is_call_out = self.calls_out == Some(stream.ends[0].node);
+        stream.broken |= (cut && !is_call_out) || [Some(from), Some(to)].contains(&self.without_streams);
         if stream.broken {
             return None;
         }

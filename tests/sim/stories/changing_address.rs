@@ -93,6 +93,36 @@ fn the_new_address_is_in_dns_soon_after_the_name_has_it() {
 }
 
 #[test]
+fn a_server_behind_a_carriers_nat_is_reported_and_disables_nobody() {
+    for_seeds(8, |seed| {
+        let [home, other] = roles(seed);
+        let mut world = at_rest(unstarted(seed, 2 + seed as usize / 2 % 2, home));
+        let index = world.index(home);
+        world.change_line(home, Duration::ZERO, Duration::ZERO);
+        world.block_apps(home);
+        world.net.calls_out = Some(index);
+        for from in (0..world.nodes.len()).filter(|from| *from != index) {
+            world.net.block_gossip(from, index);
+        }
+
+        let subject = ("node-failed".to_string(), String::new(), home.to_string());
+        world.expect_within(mins(5), "the alarm", |world| world.outside.last_words.contains_key(&subject));
+        let suspicions = world.count("node-suspect");
+        for _ in 0..10 {
+            world.run_for(mins(1));
+            assert!(!world.records("web").contains(&home.to_string()));
+            let status = world.ask(world.index(other), r#"{"cmd":"status"}"#).to_string();
+            assert!(!status.contains("makes no changes"), "{status}");
+        }
+        assert_eq!(world.count("node-suspect"), suspicions);
+
+        world.heal();
+        let new = world.node(home).public_ip();
+        world.expect_within(mins(3), "it returns", |world| is_published(world, new));
+    });
+}
+
+#[test]
 fn a_server_that_does_not_come_back_is_reported_within_five_minutes() {
     for_seeds(8, |seed| {
         let [home, _] = roles(seed);
