@@ -121,9 +121,11 @@ impl Membership {
         self.inbound.is_ping_awaited = true;
     }
 
-    /// Whether this node still waits for a ping. It does not while no peer is alive that could send one.
+    /// Whether this node still waits for a ping, or after a long pause for the table that it fetches in return. It does not
+    /// while no peer is alive that could send one.
     pub fn awaits_ping(&self) -> bool {
-        self.inbound.is_ping_awaited && self.running_peers().any(|peer| peer.state == State::Alive)
+        let is_waiting = self.inbound.is_ping_awaited || self.sync.outdated_until.is_some();
+        is_waiting && self.running_peers().any(|peer| peer.state == State::Alive)
     }
 
     /// Whether a peer's ping has reached this process.
@@ -144,7 +146,7 @@ impl Membership {
     }
 
     /// Records that a peer's ping has reached this node, and from which address that peer sends.
-    pub(super) fn note_ping(&mut self, from: SocketAddr, ping: &Ping<'_>) {
+    pub(super) fn note_ping(&mut self, now: Instant, from: SocketAddr, ping: &Ping<'_>) {
         // Ignore this node's ping to itself, and a ping that does not name this node. `doctor` sends pings without a
         // name, and may have used another address than the advertised one.
         if *ping.node != *self.config.node || *ping.source.node == *self.config.node {
@@ -159,6 +161,9 @@ impl Membership {
             if sender.has_stopped_answering() && from.ip() != sender.addr.ip() {
                 sender.seen_at = Some(from.ip());
             }
+        }
+        if self.sync.outdated_until.is_some() && self.streams.has_spare() {
+            self.ask_for_table(now, ping.source.node);
         }
     }
 }

@@ -4,6 +4,7 @@
 //! first notices that the process was paused, and the second computes the next deadline.
 
 use core::net::SocketAddr;
+use core::time::Duration;
 use std::rc::Rc;
 
 use super::{Member, Membership, Refusal, SendError};
@@ -11,8 +12,8 @@ use crate::limits;
 use crate::time::Instant;
 use crate::wire::{Message, packet};
 
-/// Gossip does not repeat what a node has missed in a long pause, so it asks this many members. Some may have died meanwhile.
-const SYNCS_AFTER_PAUSE: usize = 3;
+/// How long a node waits for a peer's table after a long pause. The wait must end, because TCP may be blocked.
+const TABLE_WAIT_MAX: Duration = Duration::from_secs(30);
 
 impl Membership {
     /// Handles a UDP datagram, which is decrypted in place.
@@ -110,6 +111,7 @@ impl Membership {
             self.outbox.next_gossip = None;
             self.gossip(now);
         }
+        self.sync.outdated_until.take_if(|until| *until <= now);
         if self.sync.next_at <= now {
             self.periodic_push_pull(now);
         }
@@ -144,7 +146,7 @@ impl Membership {
         self.watches.clear();
 
         if gap > super::SILENCE_LONG {
-            self.sync_with_some(now, SYNCS_AFTER_PAUSE);
+            self.sync.outdated_until = Some(now + TABLE_WAIT_MAX);
         }
     }
 

@@ -344,7 +344,7 @@ impl Membership {
     pub(in crate::membership) fn handle_ping(&mut self, now: Instant, from: SocketAddr, ping: &Ping<'_>) {
         // A ping shows that the cluster knows this server by its name, and can reach it at its address.
         self.own_name.pinged(now, ping, &self.config.node);
-        self.note_ping(from, ping);
+        self.note_ping(now, from, ping);
         if ping.node.is_empty() || *ping.node == *self.config.node {
             let to = self.reply_address(from, &ping.source);
             let asker = self.pinger(to, ping.source.node);

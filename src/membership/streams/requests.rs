@@ -166,7 +166,7 @@ impl Membership {
         let peer = self.streams.open[at].peer;
         // A ping shows that the cluster knows this server by its name, and can reach it at its address.
         self.own_name.pinged(now, ping, &self.config.node);
-        self.note_ping(peer, ping);
+        self.note_ping(now, peer, ping);
 
         let is_for_me = ping.node.is_empty() || *ping.node == *self.config.node;
         if is_for_me {

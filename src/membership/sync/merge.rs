@@ -49,6 +49,10 @@ impl Membership {
         for node in &nodes {
             self.take_long_tags(node);
         }
+        // A peer's own request may have waited in the socket during a pause.
+        if from.is_some() {
+            self.sync.outdated_until = None;
+        }
         Ok(())
     }
 

@@ -40,6 +40,9 @@ pub(super) struct SyncSchedule {
     pinged_alone_at: Option<Instant>,
     /// Set while a node that knew no running peer merges a large table. Its alive entries are not gossiped.
     pub is_merging_first_table: bool,
+    /// Set after a long pause, until a peer's table has arrived or this time has come. Gossip does not repeat what a node has
+    /// missed, so it fetches the table of the peers that ping it. A random member may have died meanwhile.
+    pub outdated_until: Option<Instant>,
 }
 
 impl SyncSchedule {
@@ -52,6 +55,7 @@ impl SyncSchedule {
             unknown_dead_at: None,
             pinged_alone_at: None,
             is_merging_first_table: false,
+            outdated_until: None,
         }
     }
 }
@@ -65,14 +69,9 @@ impl Membership {
         let pause = if self.sync.is_first { self.rng.duration_below(interval) } else { interval };
         self.sync.is_first = false;
         self.sync.next_at = now + pause;
-        self.sync_with_some(now, 1);
-    }
-
-    /// Starts push/pulls with up to `count` random members.
-    pub(super) fn sync_with_some(&mut self, now: Instant, count: usize) {
         let me = &self.config.node;
-        let picked = self.table.pick(&mut self.rng, count, &|m| m.state == State::Alive && m.name != *me);
-        for to in Vec::from_iter(picked.iter().map(|m| m.addr)) {
+        let picked = self.table.pick(&mut self.rng, 1, &|m| m.state == State::Alive && m.name != *me);
+        if let Some(to) = picked.first().map(|m| m.addr) {
             self.sync_with(now, to);
         }
     }

@@ -1,5 +1,6 @@
 //! Scenarios about restarts and the state file.
 
+use picored::membership::State;
 use picored::safety::MinUp;
 use serde_json::Value;
 
@@ -398,5 +399,28 @@ fn a_returning_node_below_min_up_does_not_restore_removed_addresses() {
         world.run_for(RESYNC + mins(5));
         assert_eq!(world.records("web"), ["n2", "n3"], "{}", world.full_picture());
         assert!(runs(&world, since) <= 2, "{}", world.blame("n4 tells what is told already"));
+    });
+}
+
+/// Goal: a node does not act on the member list that it had before a long pause.
+#[test]
+fn a_node_that_wakes_up_learns_who_has_died_before_it_acts() {
+    for_seeds(16, |seed| {
+        let mut world = with(seed, 9, |settings| settings.quorum = false);
+        world.suspend("n1");
+        let dead = world.names().split_off(2);
+        for name in &dead {
+            world.run_for(mins(2));
+            world.crash(name, Down::Machine);
+        }
+        world.run_for(mins(5));
+
+        let before = world.count("may-act");
+        world.thaw("n1");
+        world.expect_within(mins(2), "n1 may act", |world| world.count("may-act") > before);
+        let membership = world.node("n1").agent.as_ref().expect("it runs").membership();
+        for name in &dead {
+            assert_ne!(membership.member(name).expect("it is known").state, State::Alive, "{name}");
+        }
     });
 }
