@@ -497,7 +497,9 @@ fn join_ends_the_wait_after_a_majority_is_regained() {
         }
         let back = said(&world, "n1", "quorum").expect("just seen");
         let acts = said(&world, "n1", "may-act").is_some_and(|at| at >= back);
-        assert!(said(&world, "n1", "may-act") != Some(back), "{}", world.blame("it did not wait"));
+        // The quorum is logged only once a ping has arrived, and a push/pull may have come before that.
+        let has_waited = said(&world, "n1", "waiting").is_some_and(|at| (since..=back).contains(&at));
+        assert!(has_waited, "{}", world.blame("it did not wait"));
         let target = world.node("n2").addr;
         world.say(0, &format!(r#"{{"cmd":"join","targets":["{target}"]}}"#));
         // Without `join` the wait is 5 s.
