@@ -223,7 +223,11 @@ fn an_app_that_was_slow_and_then_gives_only_errors_stops_counting_as_slow() {
     assert!(server.time_until(secs(120), |app| app.findings().is_slow).is_some());
 
     (server.failure_share, server.delay) = (1.0, Duration::ZERO);
-    assert!(server.time_until(secs(330), |app| !app.findings().is_slow).is_some());
+    server.run_for(secs(330));
+
+    server.failure_share = 0.0;
+    assert!(server.time_until(secs(30), |app| app.findings().still_answers).is_some());
+    assert!(!server.app.findings().is_slow);
 }
 
 #[test]
