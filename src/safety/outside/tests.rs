@@ -55,3 +55,18 @@ fn the_tags_of_two_observers_give_the_verdict() {
         assert_eq!(reports.verdict("fra1"), Verdict::Undecided);
     }
 }
+
+#[test]
+fn in_a_pair_one_observer_is_enough_while_it_is_reached_itself() {
+    let observer = |name: &str, of: &str, opinion: &str| {
+        let mut member = Member::new(name, ([192, 0, 2, 1], 7946).into(), Instant::ZERO);
+        let value = format!("{:08x}{opinion}", id(of));
+        member.meta = serf::encode_tags([("o.web", &*value)].into_iter()).into();
+        member
+    };
+    for (of_fra1, verdict) in [("+", Verdict::Remove), ("?", Verdict::Undecided), ("-", Verdict::Undecided)] {
+        let members = [observer("fra1", "par1", "-"), observer("par1", "fra1", of_fra1)];
+        let reports = Reports::read("web", &policy(MinUp::Count(1), AllDown::Best), members.iter());
+        assert_eq!(reports.verdict("par1"), verdict, "{of_fra1}");
+    }
+}
