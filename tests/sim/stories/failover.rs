@@ -317,6 +317,29 @@ fn nobody_waits_for_a_runner_that_stops_during_a_run_or_right_after_it() {
 }
 
 #[test]
+fn a_runner_that_stops_during_a_run_tells_the_others_what_it_has_published() {
+    for_seeds(5, |seed| {
+        let mut world = cluster(seed, 3);
+        let runner = runner(&world);
+        let mut others = world.names();
+        others.retain(|name| *name != runner);
+
+        world.set_health(&others[0], "web", Health::Down);
+        world.node_mut(&runner).behaviour = Behaviour::Takes(secs(2));
+        world.expect_within(mins(1), "the run begins", |world| !world.node(&runner).runs.is_empty());
+        world.stop(&runner);
+        world.expect_within(secs(4), "it exits", |world| !world.node(&runner).is_running());
+
+        for other in &others {
+            let status = world.ask(world.index(other), r#"{"cmd":"status"}"#);
+            let servers = status["servers"].as_array().unwrap();
+            let published = servers.iter().filter(|server| server["published"][0] == "web").count();
+            assert_eq!(published, 2, "{}", world.blame(&status.to_string()));
+        }
+    });
+}
+
+#[test]
 fn one_of_64_servers_is_removed_within_a_median_of_15_s() {
     let mut world = cluster(first_seed(), 64);
     world.inspect_every = mins(10);
