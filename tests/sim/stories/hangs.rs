@@ -15,6 +15,8 @@ use crate::{for_seeds, millis, mins, sample, say, secs};
 const SPIKES: u64 = 30;
 /// By how many percentage points two sets of spikes may differ by chance.
 const SPIKE_NOISE: f64 = 0.1;
+/// The same as a share of the loss, for the larger losses. At 13 %, the difference has a standard deviation of 0.15 points.
+const SPIKE_NOISE_SHARE: f64 = 0.03;
 
 /// Like [`World::expect_within`], but stops at the very event after which `done` holds.
 #[track_caller]
@@ -171,7 +173,7 @@ fn a_spike_loses_no_more_for_the_early_mark() {
         say(&format!(
             "  a load of {load} for {time:?}: {with:.2} % lost, {without:.2} % without the early mark"
         ));
-        if with > without + SPIKE_NOISE {
+        if with > without + SPIKE_NOISE.max(without * SPIKE_NOISE_SHARE) {
             worse.push((load, time));
         }
     }

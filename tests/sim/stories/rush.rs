@@ -155,7 +155,7 @@ fn visitors_who_arrive_at_random_lose_at_most_half_a_point_more() {
 
     let mut worse = Vec::new();
     for (servers, hands_over) in [(3, false), (3, true), (2, true)] {
-        let setup = Setup { servers, refuse: false, hands_over, is_random: true, seeds: 18, ..THREE };
+        let setup = Setup { servers, refuse: false, hands_over, is_random: true, seeds: 36, ..THREE };
         for (name, story) in stories {
             if setup.excess(name, story) > 0.5 {
                 worse.push((setup, name));
