@@ -30,7 +30,9 @@ impl Chooser<'_> {
         };
         // Case `min-up-undecided`: some server may be up within seconds, as after a restart of its picored. Until that
         // is decided, the published addresses stay, whatever `all_down` says.
-        let undecided = held.iter().any(|(_, reason)| is_brief(reason));
+        let is_awaited =
+            |node: &str| !self.instances.iter().any(|it| *it.node == *node && fails_outside_dns(it));
+        let undecided = held.iter().any(|(address, reason)| is_brief(reason) && is_awaited(&address.node));
         let all = self.addresses_of(&|server| server.is_in_service() && !server.has_lost_address());
 
         match &self.policy.all_down {
@@ -114,6 +116,11 @@ fn is_brief(reason: &Reason) -> bool {
     )
 }
 
+/// Whether the server has no verdict yet, but is not worth waiting for: it is out of DNS, and its last check has failed.
+fn fails_outside_dns(server: &Instance) -> bool {
+    server.fails_to_start() && !server.is_published
+}
+
 impl MinUp {
     /// The number of good instances needed. A percentage needs at least one, even if all are in maintenance.
     pub fn of(self, instances: &[Instance]) -> usize {
@@ -187,7 +194,8 @@ impl Chooser<'_> {
 
         let is_down = |server: &&Instance| server.verdict() == Verdict::Down || is_cut_off(server);
         let are_all_down = !in_dns.is_empty() && in_dns.iter().all(is_down);
-        let reachable = self.instances.iter().filter(|server| !is_cut_off(server));
+        let reachable =
+            self.instances.iter().filter(|server| !is_cut_off(server) && !fails_outside_dns(server));
         match reachable.map(|server| server.verdict().rank()).min()? {
             Rank::Mismatch => Some(Verdict::Mismatch),
             // Case `rank-failing`: servers that give errors replace those that do not answer.
