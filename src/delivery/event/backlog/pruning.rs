@@ -77,14 +77,16 @@ impl Backlog {
         is_sent || log.is_ahead_of(world, event) || log.is_covered_by_peer(world, config, event)
     }
 
-    /// Returns `app-up` for each queued alarm that has no later event, although its app is up by now. That happens if
-    /// `prune` has dropped the recovery while the server was dead, and the server has returned since.
+    /// Returns the recovery for each queued alarm that has no later event, although its app or node is up by now. That
+    /// happens if `prune` has dropped the recovery while the server was dead, or if the alarm is from the state file.
     pub fn lost_recoveries(&self, world: &World<'_>, outages: &Outages) -> Vec<Occurrence> {
         let mut recoveries = Vec::new();
         for (position, event) in self.events().enumerate() {
             if event.is_alarm() && self.successors(position).next().is_none() {
                 match outages.current(world, event) {
-                    Some(recovery) if recovery.kind == EventKind::AppUp => recoveries.push(recovery),
+                    Some(recovery) if matches!(recovery.kind, EventKind::AppUp | EventKind::NodeJoined) => {
+                        recoveries.push(recovery)
+                    }
                     _ => {}
                 }
             }
