@@ -10,6 +10,7 @@ use super::server_status::Placement;
 use super::spare_count::Spares;
 use super::world::AppDecision;
 use crate::membership::State;
+use crate::safety::Reason;
 use crate::safety::ranking::site::SiteState;
 use crate::safety::ranking::{Instance, Verdict};
 
@@ -23,7 +24,8 @@ impl AppDecision {
         let mut has_failure_in_dns = false;
         for server in self.instances.iter().filter(|server| server.member != State::Left) {
             let status = self.status(server);
-            let is_healthy = status.verdict == Verdict::Well && status.placement != Placement::Out;
+            let is_usable = status.placement != Placement::Out || self.is_given_up();
+            let is_healthy = status.verdict == Verdict::Well && is_usable;
 
             members += 1;
             in_service += u16::from(server.is_in_service());
@@ -37,9 +39,15 @@ impl AppDecision {
         let places = publish_max as u16;
         let spares = Spares { places, total: in_service - places, healthy_servers };
         self.spares = Some(spares);
-        if self.site == SiteState::Degraded && !has_failure_in_dns && !spares.are_low() {
+        if self.site == SiteState::Degraded && !has_failure_in_dns && !spares.are_low() && !self.is_given_up()
+        {
             self.site = SiteState::Well;
         }
+    }
+
+    /// Whether too few servers are up, so that `all_down` decides what is published, whichever servers are healthy.
+    fn is_given_up(&self) -> bool {
+        matches!(self.overall.guard, Some(Reason::MinUp { .. } | Reason::Fallback { .. }))
     }
 
     /// Whether `server` is in DNS, or it is not known who is.
@@ -69,7 +77,8 @@ pub fn is_needless(apps: &[AppDecision], topic: EventKind, node: &str, app: Opti
         let Some(server) = site.instance(node) else { continue };
         let Some(spares) = site.spares else { return false };
         // A turn that goes wrong leaves its server out until an operator acts, so it is always reported.
-        if server.has_turn || site.may_publish(server) || (needs_full_site && !spares.fill_all_places()) {
+        let is_full = spares.fill_all_places() && !site.is_given_up();
+        if server.has_turn || site.may_publish(server) || (needs_full_site && !is_full) {
             return false;
         }
         is_spare = true;
