@@ -24,6 +24,8 @@ const PAUSE: Duration = Duration::from_mins(1);
 const FREQUENT_FOR: Duration = Duration::from_mins(15);
 /// A frequent run is skipped if another run ended less than this before it.
 const GAP_MIN: Duration = Duration::from_secs(10);
+/// The same in the later half. A primary answers each of its runs within this time, and the next must not meet that answer.
+const LATER_HALF_GAP_MIN: Duration = Duration::from_secs(45);
 
 /// One job's state for the Resync rule.
 #[derive(Default)]
@@ -140,7 +142,8 @@ fn scheduled(since: Instant, last: Instant, longest: Duration, is_later_half: bo
     // Step through the schedule until it is past the last run. Once the pause has grown to `longest`, that is the interval.
     let mut at = since + if is_later_half { PAUSE } else { PAUSE / 2 };
     let mut pause = PAUSE;
-    while at < last + GAP_MIN && pause < longest {
+    let gap = if is_later_half { LATER_HALF_GAP_MIN } else { GAP_MIN };
+    while at < last + gap && pause < longest {
         if at.since(since) >= FREQUENT_FOR {
             pause *= 2;
         }
