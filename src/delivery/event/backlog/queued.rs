@@ -79,7 +79,7 @@ impl Queued {
     /// [`INHIBITED_FOR`], because its site's alarm already explains it. The alarm about a failed turn is never
     /// inhibited.
     fn fires_at(&self, world: &World<'_>, config: &Config) -> Instant {
-        if let Some(wait) = config.group.and_then(|_| wait_for_move(world, &self.event)) {
+        if let Some(wait) = config.group.and_then(|_| wait_for_move(world, &self.event, self.seen)) {
             return self.pending_until.max(self.seen + wait);
         }
         let is_inhibited = self.event.kind == EventKind::AppDown
@@ -128,11 +128,19 @@ impl Queued {
     }
 }
 
-/// How long the alarm waits because a server with a host name causes it when its address changes.
-fn wait_for_move(world: &World<'_>, event: &Occurrence) -> Option<Duration> {
+/// How long the alarm waits because a server with a host name causes it when its address changes. `seen` is when the
+/// alarm was raised.
+fn wait_for_move(world: &World<'_>, event: &Occurrence, seen: Instant) -> Option<Duration> {
     use EventKind::{AppUnreachable, NoQuorum, NodeFailed, WitnessFailing};
     let has_host = |node: &str| world.member(node).is_some_and(|member| member.tags().has(Name::Host));
+    let returned = world.member(&event.node).and_then(|member| member.absences.returned);
     match event.kind {
+        // The server has had its time to move, has shown up again, and cannot be reached after all.
+        NodeFailed
+            if has_host(&event.node) && returned.is_some_and(|at| at < seen && seen < at + MOVE_TIME) =>
+        {
+            Some(2 * OWN_LINE_TIME)
+        }
         NodeFailed | NoQuorum | WitnessFailing | AppUnreachable if has_host(&event.node) => Some(MOVE_TIME),
         // While its line is down, such a server takes the others for failed.
         NodeFailed if has_host(world.node) => {
