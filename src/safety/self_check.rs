@@ -33,6 +33,14 @@ struct FailedSelfCheck {
     until: Instant,
 }
 
+impl FailedSelfCheck {
+    fn is_over(&self, now: Instant, evidence: &Evidence) -> bool {
+        // The peers' deaths explain a bad score.
+        let is_explained = evidence.others == 0 && matches!(self.reason, Reason::Unhealthy { .. });
+        evidence.rounds >= self.clean_round || self.until <= now || is_explained
+    }
+}
+
 impl SelfCheck {
     pub fn new(probe_interval: Duration) -> Self {
         Self { probe_interval, failure: None }
@@ -42,7 +50,7 @@ impl SelfCheck {
     /// call.
     pub fn update(&mut self, now: Instant, evidence: &Evidence, late: bool) {
         if let Some(failure) = &self.failure
-            && (evidence.rounds >= failure.clean_round || failure.until <= now)
+            && failure.is_over(now, evidence)
         {
             self.failure = None;
         }

@@ -19,7 +19,7 @@ use super::awareness::Awareness;
 use super::link::ProbeReply;
 use super::transmit::Outgoing;
 use super::wire_addr::WireAddr;
-use super::{Membership, State};
+use super::{Member, Membership, State};
 use crate::rng::Rng;
 use crate::time::Instant;
 use crate::wire::{Ack, Claim, Ping, Source};
@@ -28,6 +28,9 @@ use relay::RelayedPing;
 use running::{Missed, RunningProbe};
 
 pub(super) use relay::{PickedRelay, sends_nacks};
+
+/// The health score after one probe that neither its target nor any helper has answered.
+const UNANSWERED_SCORE: u32 = 3;
 
 /// The cluster size from which every second probe goes to this node's *successor*, the alive member that follows it in
 /// the order of names.
@@ -136,7 +139,12 @@ impl Membership {
         }
 
         let me = &self.config.node;
-        let next = self.table.next_to_probe(&mut self.rng, |m| m.state.is_running() && m.name != *me);
+        // A node that nobody answers probes slowly. It needs long to find out who is left if it spends probes on suspects.
+        let skips_suspects = self.prober.awareness.score() >= UNANSWERED_SCORE
+            && self.table.members().iter().any(|m| m.state == State::Alive && m.name != *me);
+        let is_wanted =
+            |m: &Member| m.state == State::Alive || (m.state == State::Suspect && !skips_suspects);
+        let next = self.table.next_to_probe(&mut self.rng, |m| is_wanted(m) && m.name != *me);
         if let Some(index) = next.index {
             self.start_probe(now, index);
         }

@@ -133,8 +133,21 @@ impl Membership {
     /// Declares the suspects dead that did not refute in time.
     pub(in crate::membership) fn expire_suspicions(&mut self, now: Instant) {
         let over = self.table.active().filter(|member| is_suspicion_over(now, member));
-        for node in Vec::from_iter(over.map(|member| member.name.clone())) {
-            self.declare_dead(now, &node);
+        let over = Vec::from_iter(over.map(|member| member.name.clone()));
+        for node in &over {
+            self.declare_dead(now, node);
+        }
+
+        // This node has waited in vain for one whole suspicion, and nobody is left who could confirm the others.
+        let is_peer = |member: &Member| member.state == State::Alive && member.name != self.config.node;
+        if !over.is_empty() && !self.table.members().iter().any(is_peer) {
+            let suspects = Vec::from_iter(self.table.active().map(|member| member.name.clone()));
+            for node in &suspects {
+                if let Some(suspicion) = self.table.get_mut(node).and_then(|member| member.suspicion.as_mut())
+                {
+                    suspicion.shorten();
+                }
+            }
         }
     }
 
