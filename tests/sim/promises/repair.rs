@@ -98,11 +98,14 @@ fn late_server(world: &World, app: usize, addr: IpAddr, address: &mut DeadAddres
     late
 }
 
+fn is_primary(world: &World, node: &Node) -> bool {
+    let Some(backup) = world.settings.read_only_standbys() else { return false };
+    node.data.is_original() || backup.named_primary() == Some(&node.name)
+}
+
 /// Whether the primary has just booted, and cannot ask a standby whether that was promoted.
 pub fn awaits_standby(world: &World, node: &Node) -> bool {
-    let Some(backup) = world.settings.read_only_standbys() else { return false };
-    let is_primary = node.data.is_original() || backup.named_primary() == Some(&node.name);
-    is_primary
+    is_primary(world, node)
         && world.now.since(node.started) < STANDBY_AWAITED
         && (0..world.nodes.len()).any(|other| !world.watch.contacts.link(node.index, other).is_up)
 }
@@ -300,7 +303,11 @@ impl Case<'_> {
         let world = self.world;
         let is_long_apart = |last: &Write| {
             let link = world.watch.contacts.link(server.index, world.index(&last.by));
-            !link.is_up && world.now.since(link.since.max(server.started)) > LONG_SPLIT
+            // A primary that has booted during the split tries only that often from the start.
+            let has_lost_trial = is_primary(world, server)
+                && link.since <= server.started + secs(1)
+                && last.at > server.started + STANDBY_AWAITED;
+            !link.is_up && (has_lost_trial || world.now.since(link.since.max(server.started)) > LONG_SPLIT)
         };
         self.last_write().is_some_and(is_long_apart) && world.now.since(self.dead_since) <= LONG_SPLIT
     }
