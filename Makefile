@@ -5,7 +5,7 @@ PREFIX ?= /usr/local
 SEEDS ?= 1000
 SECONDS ?= 60
 MINUTES ?= 60
-check test test-share proof test-long yardstick search picture quick handlers servers certificates systemd systems interop acceptance soak \
+check test test-share proof test-long yardstick month search picture quick handlers servers certificates systemd systems interop acceptance soak \
 supervision arm rss: \
 	export RUSTC_WRAPPER ?= $(CURDIR)/scripts/dev/rustc-for-tests
 .DEFAULT_GOAL := all
@@ -129,6 +129,10 @@ yardstick: ## compare the losses in 1,000 simulated histories with those on reco
 	@scripts/dev/setup build
 	@scripts/dev/test --test sim -- --ignored yardstick
 
+month: ## compare the losses in a simulated month of outages with those of an ideal watcher
+	@scripts/dev/setup build
+	@scripts/dev/test --test sim -- --ignored month
+
 ##@ Search for faults
 
 sim: ## simulate many clusters under random faults (SEEDS=1000)
@@ -204,4 +208,4 @@ picture: ## take the manual's picture of the status page again
 	@scripts/dev/setup test
 	@cargo test --locked --test handlers picture:: -- --ignored
 
-.PHONY: all demo test test-share proof test-all test-long yardstick search picture quick handlers servers certificates systemd systems interop acceptance soak supervision arm check sim fuzz static dist rss hot churn scale bench failover visitors many pool providers install help
+.PHONY: all demo test test-share proof test-all test-long yardstick month search picture quick handlers servers certificates systemd systems interop acceptance soak supervision arm check sim fuzz static dist rss hot churn scale bench failover visitors many pool providers install help

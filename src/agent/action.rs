@@ -91,6 +91,8 @@ names! {
     pub enum UpkeepJob {
         /// Reads an `AddressQuestion`, and prints this server's new address, if it has one.
         Locate = "locate",
+        /// Reads a `PageQuestion` for each app, and prints a `PageFinding` for each.
+        Pages = "pages",
         /// Updates the web server's marks about the other servers, and prints an `UpkeepResult`.
         Peers = "peers",
         /// Ends the leases among those marks. The daemon waits for it before it exits.

@@ -225,6 +225,7 @@ impl Agent {
                 let members = self.facts.membership.members().len();
                 self.web_files.handle_end(now, job, result, members, &mut self.hand_over, &mut self.outbox);
             }
+            UpkeepJob::Pages => self.home_pages.handle_end(now, result.unwrap_or_default(), &mut self.apps),
             UpkeepJob::Release => {}
         }
         self.needs_pass = true;

@@ -16,6 +16,7 @@ mod decisions;
 mod hand_over;
 mod handle;
 mod history;
+mod home_pages;
 mod lateness;
 mod logging;
 mod members;
@@ -60,6 +61,7 @@ use hand_over::HandOver;
 use hand_over::renewals::Renewals;
 use hand_over::web_files::WebFiles;
 use history::{Historian, HistoryState};
+use home_pages::HomePages;
 use lateness::Lateness;
 use logging::Outbox;
 use logging::events::WallClock;
@@ -114,6 +116,7 @@ pub struct Agent {
     renewals: Renewals,
     standby_jobs: StandbyJobs,
     address_search: AddressSearch,
+    home_pages: HomePages,
     transitions: Transitions,
     setup_alarm: SetupAlarm,
     key_source: KeySource,

@@ -18,7 +18,7 @@ use crate::membership::{Knowledge, Member, Membership};
 use crate::safety::Reason;
 use crate::safety::ranking::site::OtherAnswers;
 use crate::safety::ranking::tags::HeldOut;
-use crate::safety::versions::{self, Peer, Version, VersionFacts, VersionState};
+use crate::safety::versions::{self, HomePage, Peer, Version, VersionFacts, VersionState};
 use crate::tags::Name;
 use crate::time::Instant;
 
@@ -39,6 +39,7 @@ pub fn review(
         // here.
         let is_in_use = has_releases
             || own.checks.version() != Reading::Unused
+            || own.site_version.home_page == HomePage::Former
             || own.site_version.saved(false).is_some();
         if is_in_use {
             review_app(now, identity, membership, overrides, own);

@@ -116,6 +116,7 @@ impl Agent {
         self.drain_hand_over(now);
         self.standby_jobs.start_due(now, self.facts.rules.has_settled, &mut self.apps, &mut self.outbox);
         self.address_search.start_if_due(now, &self.facts, &mut self.outbox);
+        self.home_pages.start_if_due(now, &self.facts, &mut self.apps, &mut self.outbox);
         self.update_tags(now);
     }
 

@@ -89,6 +89,7 @@ impl Agent {
             self.hand_over.next_deadline(),
             self.web_files.deadline(self.facts.rules.has_settled).map(|at| at.max(self.lateness.last_input)),
             self.address_search.deadline(self.lateness.last_input, &self.facts),
+            self.home_pages.deadline(),
             // The timers of the primaries and the standbys.
             self.standby_jobs.deadline(),
             roles::deadline(&self.apps),

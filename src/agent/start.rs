@@ -19,6 +19,7 @@ use super::hand_over::HandOver;
 use super::hand_over::renewals::Renewals;
 use super::hand_over::web_files::WebFiles;
 use super::history::HistoryState;
+use super::home_pages::HomePages;
 use super::lateness::Lateness;
 use super::logging::events::WallClock;
 use super::logging::transitions::Transitions;
@@ -168,6 +169,7 @@ impl Agent {
             renewals: Renewals::default(),
             standby_jobs: StandbyJobs::default(),
             address_search: AddressSearch::default(),
+            home_pages: HomePages::default(),
             transitions: Transitions::default(),
             setup_alarm: SetupAlarm::default(),
             key_source,

@@ -50,7 +50,7 @@ packed! {
 
     struct safety::Config {
         quorum, witness, witness_min, half_delay, pair_deadtime, has_nodes, minority_delay, on_no_quorum,
-        node_down_after, deadtime, settle, max_remove, retired, without, is_pool,
+        node_down_after, deadtime, settle, max_remove, retired, without, is_pool, minority_repairs,
     }
     struct safety::AppPolicy { min_up, all_down, verify, hold_up, outside, publish_limit }
     enum safety::MinUp { Count(count), Percent(percent) }

@@ -6,7 +6,7 @@
 use core::time::Duration;
 
 use super::report::{Report, join};
-use super::schema::safety::{self, Never, Off, Quorum, Safety};
+use super::schema::safety::{self, NoDelay, Off, Quorum, Safety};
 use super::schema::top::{self, Top};
 use super::section::Section;
 use super::{lists, units, url};
@@ -18,6 +18,7 @@ pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
     let section = file.child(&top::SAFETY, report);
     let witness = witnesses(report, &section);
     let witness_min = witness_min(report, &section, &witness);
+    let (minority_delay, minority_repairs) = minority_delay(report, &section);
     Config {
         quorum: section.get(&safety::QUORUM, report) != Quorum::Off,
         witness,
@@ -29,7 +30,8 @@ pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
         // `half_delay` is how long exactly half of a cluster waits before it acts, such as one node of two. The
         // deadtime rule may end that wait early for a pair of nodes, unless the operator has set `half_delay`.
         pair_deadtime: !section.is_set(&safety::HALF_DELAY),
-        minority_delay: minority_delay(report, &section),
+        minority_delay,
+        minority_repairs,
         on_no_quorum: section.get(&safety::ON_NO_QUORUM, report),
         node_down_after: section.get(&safety::NODE_DOWN_AFTER, report),
         deadtime: deadtime(report, &section),
@@ -42,12 +44,18 @@ pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
     }
 }
 
-/// Reads `minority_delay`, the time after which a minority of the cluster may act. `None` means never.
-fn minority_delay(report: &mut Report, section: &Section<'_, Safety>) -> Option<Duration> {
+/// Reads `minority_delay`. Returns the time after which a minority may act, if any, and whether the setting is `auto`.
+///
+/// An operator who sets `on_no_quorum` has chosen what a minority does, so the default is `never` in that case.
+fn minority_delay(report: &mut Report, section: &Section<'_, Safety>) -> (Option<Duration>, bool) {
     let field = section.field(&safety::MINORITY_DELAY);
+    if section.is_set(&safety::ON_NO_QUORUM) && !field.is_set() {
+        report.show(&safety::MINORITY_DELAY, NoDelay::Never.as_str());
+        return (None, false);
+    }
     match field.word(report) {
-        Some(Never::Never) => None,
-        None => field.otherwise().get(report),
+        Some(word) => (None, word == NoDelay::Auto),
+        None => (field.otherwise().get(report), false),
     }
 }
 

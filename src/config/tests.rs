@@ -648,6 +648,17 @@ fn a_written_node_down_after_or_debounce_holds_for_removals() {
 }
 
 #[test]
+fn a_minority_repairs_dns_unless_the_operator_has_chosen_what_it_does() {
+    let repairs = |keys: &str| {
+        good(&format!(r#"{{"insecure": true, "safety": {{{keys}}}}}"#)).agent.safety.minority_repairs
+    };
+    assert!(repairs("") && repairs(r#""on_no_quorum": "freeze", "minority_delay": "auto""#));
+    for keys in [r#""minority_delay": "never""#, r#""minority_delay": "5m""#, r#""on_no_quorum": "freeze""#] {
+        assert!(!repairs(keys), "{keys}");
+    }
+}
+
+#[test]
 fn outside_is_a_word_or_an_interval_and_needs_verify() {
     let app = |value: &str| {
         format!(r#""apps": {{"web": {{"checks": [{{"tcp": "127.0.0.1:80"}}], "outside": {value}}}}}"#)

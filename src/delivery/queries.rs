@@ -81,6 +81,11 @@ impl Delivery {
         self.handlers.iter().any(|handler| handler.config.mode != Mode::Serf && handler.is_running())
     }
 
+    /// Whether a peer may have made a run that this node's records lack.
+    pub fn lacks_runs(&self) -> bool {
+        self.fetcher.unasked_peer().is_some() || self.jobs().any(|(_, job)| !job.replica.missing.is_empty())
+    }
+
     /// When the last run ended here that other nodes may have waited for.
     pub fn last_shared_run_end(&self) -> Option<Instant> {
         let tags = self.shared_handlers().flat_map(Handler::tags);

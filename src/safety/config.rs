@@ -28,6 +28,8 @@ pub struct Config {
     /// How long a node waits before it acts if fewer than half of the voters are alive, or `None` if it never acts
     /// then.
     pub minority_delay: Option<Duration>,
+    /// Set for `minority_delay: auto`: a node without a quorum repairs DNS if no other side does.
+    pub minority_repairs: bool,
     pub on_no_quorum: OnNoQuorum,
     /// How long a failed member's addresses stay in DNS.
     pub node_down_after: Duration,

@@ -6,11 +6,18 @@
 //!
 //! A pair has a shortcut. If the deadtime rule has found the other server, the partner, silent, this node acts without
 //! waiting for `half_delay`. If that rule's probes show that the partner still serves, this node does not act.
+//!
+//! A node that may not act can still *repair* DNS in small steps (`delivery/job/minority.rs`), if a witness answers.
+
+use core::time::Duration;
 
 use super::ranking::Probe;
 use super::voters::Votes;
 use super::{Config, Reason};
 use crate::time::Instant;
+
+/// The time in which a living majority would have changed DNS.
+pub const QUIET_TIME: Duration = Duration::from_mins(1);
 
 /// Whether this node may act, or why not.
 type MayAct = Result<(), Reason>;
@@ -43,6 +50,10 @@ pub struct Quorum {
     lost: Option<(Case, Instant)>,
     /// When `half_delay` or `minority_delay` ends, while one of them is running.
     due: Option<Instant>,
+    /// Since when the unsuspected voters have been no majority.
+    doubted_since: Option<Instant>,
+    /// See [`Quorum::repairs_from`].
+    repairs_from: Option<Instant>,
 }
 
 /// The share of the voters that is alive, while there is no majority.
@@ -55,6 +66,30 @@ enum Case {
 impl Quorum {
     /// Applies both rules. Also starts or resets the delay.
     pub fn check(&mut self, now: Instant, config: &Config, votes: &Votes, probes: &ProbeResults) -> MayAct {
+        let found = self.check_with_partner(now, config, votes, probes);
+
+        self.doubted_since =
+            if votes.has_unsuspected_majority() { None } else { self.doubted_since.or(Some(now)) };
+        let may_repair = config.minority_repairs
+            && matches!(found, Err(Reason::Minority { .. } | Reason::MissingServes { .. }))
+            && self.lost_since().is_some_and(|since| (probes.witnesses)(since) >= config.witness_min);
+        let waited_from = self.doubted_since.filter(|_| may_repair);
+        self.repairs_from = waited_from.map(|since| since + config.node_down_after + QUIET_TIME);
+        found
+    }
+
+    /// From when this node may repair DNS without a quorum. `None` if it has one, or if too few witnesses answer.
+    pub fn repairs_from(&self) -> Option<Instant> {
+        self.repairs_from
+    }
+
+    fn check_with_partner(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        votes: &Votes,
+        probes: &ProbeResults,
+    ) -> MayAct {
         // In a pair, the deadtime rule's finding about the partner overrides the result of the votes, because it is
         // newer.
         match (self.check_votes(now, config, votes, probes), probes.partner, votes.missing.first()) {

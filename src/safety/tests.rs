@@ -31,6 +31,7 @@ impl Default for Config {
             has_nodes: false,
             is_pool: false,
             minority_delay: None,
+            minority_repairs: true,
             on_no_quorum: OnNoQuorum::Freeze,
             node_down_after: Duration::from_secs(5),
             deadtime: Some(Duration::from_secs(8)),

@@ -9,6 +9,7 @@ mod behaviour;
 mod data;
 mod engine;
 mod mixes;
+mod month;
 mod plot;
 mod promises;
 mod soak;

@@ -156,6 +156,7 @@ pub fn ranking<'a>(evidence: Evidence<'a>, delivery: &'a Delivery, own: &'a OwnA
         voters: &rules.voters,
         may_act: &rules.may_act,
         may_withdraw: rules.may_withdraw,
+        is_repairing: rules.repairs_from.is_some(),
         has_majority: rules.votes.has_majority(),
         // Set while `picored sync --force` is in effect for one of the jobs.
         is_forced: delivery.jobs_of(own.name()).any(|(_, job)| job.is_forced(now)),

@@ -55,6 +55,7 @@ impl NodeRules {
         let local_rules = settled.and_then(|()| self.self_check.check());
         let wants_to_withdraw = self.config.on_no_quorum == OnNoQuorum::WithdrawSelf;
         self.may_withdraw = local_rules.is_ok() && wants_to_withdraw && may_withdraw(&quorum, &self.votes);
+        self.repairs_from = self.quorum.repairs_from().filter(|_| local_rules.is_ok());
         self.report_quorum(now, &quorum, delivery, outbox);
         self.report_witnesses(now, delivery, outbox);
 
@@ -111,7 +112,7 @@ impl NodeRules {
         has_passed_before != self.self_check.check().is_ok()
     }
 
-    /// Applies the witness and quorum self. `partner` is the other one of two voters.
+    /// Applies the witness and quorum rules. `partner` is the other one of two voters.
     fn check_quorum(
         &mut self,
         now: Instant,
@@ -249,6 +250,7 @@ impl NodeRules {
         if self.self_check.check().is_err() {
             self.voters.reset_stability(now);
         }
+        self.has_acting_peer = self.has_acting_peer_in_pool(me, membership);
         let view = View {
             me,
             members: &members,
@@ -256,7 +258,7 @@ impl NodeRules {
             // Until the handlers have run once, the expected servers keep their votes even if they do not answer.
             first_run_done: !delivery.awaits_first_run(now),
             is_pool: self.config.is_pool,
-            has_acting_peer: self.has_acting_peer_in_pool(me, membership),
+            has_acting_peer: self.has_acting_peer,
             is_published: &|node| delivery.jobs().any(|(_, job)| job.record().has_address_of(node)),
         };
         self.votes = self.voters.update(now, &view);
@@ -268,14 +270,20 @@ impl NodeRules {
             return false;
         }
         let mut peers = membership.members().filter(|member| *member.name != *me);
-        peers.any(|peer| peer.state == State::Alive && peer.heard && offers_a_job(peer))
+        // A minority makes runs too, so a run only keeps up what an offer has shown.
+        let counts = |state| match state {
+            Availability::Idle | Availability::Paused => true,
+            Availability::Running => self.has_acting_peer,
+            Availability::Unable => false,
+        };
+        peers.any(|peer| peer.state == State::Alive && peer.heard && job_states(peer).any(counts))
     }
 }
 
 /// The tag of a job has an app in its key. That of an event handler has none, and may need no quorum.
-fn offers_a_job(member: &Member) -> bool {
+fn job_states(member: &Member) -> impl Iterator<Item = Availability> {
     let jobs = member.tags().each(Name::Handler).filter(|(key, _)| tag::split_key(key).1.is_some());
-    jobs.filter_map(|(_, value)| Tag::parse(value)).any(|job| job.state != Availability::Unable)
+    jobs.filter_map(|(_, value)| Tag::parse(value)).map(|job| job.state)
 }
 
 /// The combined result of probing all apps of the missing `node`. One answering app is enough, and the node counts as

@@ -41,6 +41,8 @@ pub struct NodeRules {
     pub acts_since: Option<Instant>,
     /// Set if this node has lost the quorum, and may withdraw its own addresses under `on_no_quorum`.
     pub may_withdraw: bool,
+    /// Set if only a quorum is missing, and a witness answers: from when this node may repair DNS as a minority.
+    pub repairs_from: Option<Instant>,
     /// Set once the settle rule has passed.
     pub has_settled: bool,
     /// The last count of the voters.
@@ -78,6 +80,8 @@ pub struct NodeRules {
     pub quorum: Quorum,
     /// How many witnesses answer, for `status` and the alarm.
     pub(super) witnesses: Witnesses,
+    /// Whether a peer in the pool showed in the last pass that it has a quorum.
+    pub(super) has_acting_peer: bool,
     /// Whether there was a quorum at the last report.
     pub(super) reported_quorum: Option<bool>,
 
@@ -108,6 +112,8 @@ impl NodeRules {
             awaits_checks: true,
             awaits_ping: false,
             may_withdraw: false,
+            repairs_from: None,
+            has_acting_peer: false,
             reported_quorum: None,
         }
     }
@@ -201,6 +207,8 @@ impl NodeRules {
             apps,
             may_act: self.may_act.clone(),
             acts_since: self.acts_since,
+            repairs_from: self.repairs_from,
+            minority_repairs: self.config.minority_repairs,
             is_half: self.votes.is_half(),
             // If the cluster has split into equal halves, the *later* one is that without the voter whose name sorts
             // first.

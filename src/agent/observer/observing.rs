@@ -81,8 +81,10 @@ pub fn read_reports(membership: &Membership, apps: &mut [OwnApp]) {
 /// Chooses the servers that this node observes. Returns their probes.
 pub fn observe(now: Instant, facts: &Facts, apps: &mut [OwnApp]) -> Vec<WantedProbe> {
     // A node that may not act may be cut off, so its failed probes must remove nobody. A brief pause for a suspicion
-    // does not count. It still observes a server that has moved, which is out anyway and may have no other observer.
-    let is_connected = matches!(facts.rules.may_act, Ok(()) | Err(Reason::Suspecting { .. }));
+    // does not count, nor a minority that reaches a witness. It still observes a server that has moved, which is out
+    // anyway and may have no other observer.
+    let is_connected = matches!(facts.rules.may_act, Ok(()) | Err(Reason::Suspecting { .. }))
+        || facts.rules.repairs_from.is_some();
     let unproven = |server: &Instance| facts.membership.member(&server.node).and_then(unproven_address);
     let (me, mut wanted) = (&*facts.identity.node, Vec::new());
     for (own, app) in apps.iter_mut().zip(&facts.decisions) {

@@ -106,6 +106,8 @@ impl fmt::Display for Problem<'_> {
                  and UDP port {port} between the servers"
             ),
             Self::Mismatch(mismatch, _) => mismatch.fmt(f),
+            // A node without a quorum may still repair DNS.
+            Self::MayNotAct(reason) if reason.is_no_quorum() => reason.fmt(f),
             Self::MayNotAct(reason) => {
                 f.write_str("this node makes no changes: ")?;
                 reason.fmt(f)

@@ -28,8 +28,8 @@ pub static HALF_DELAY: Setting<Safety, Duration> =
     duration("half_delay", secs(0)..=hours(24)).default(secs(15));
 
 /// How long a minority of the cluster waits before it acts.
-pub static MINORITY_DELAY: Setting<Safety, WordOr<Never, Option<Duration>>> =
-    duration("minority_delay", secs(0)..=hours(24)).or_word().default(Never::Never.as_str());
+pub static MINORITY_DELAY: Setting<Safety, WordOr<NoDelay, Option<Duration>>> =
+    duration("minority_delay", secs(0)..=hours(24)).or_word().default(NoDelay::Auto.as_str());
 
 /// What a node does while it has no quorum.
 pub static ON_NO_QUORUM: Setting<Safety, OnNoQuorum> = word("on_no_quorum", OnNoQuorum::Freeze.as_str());
@@ -85,8 +85,9 @@ names! {
 }
 
 names! {
-    /// Stands for an endless delay.
-    pub enum Never {
+    /// What a minority does instead of acting after a delay.
+    pub enum NoDelay {
+        Auto = "auto",
         Never = "never",
     }
 }

@@ -5,5 +5,6 @@
 
 pub mod look_up;
 pub mod marks;
+pub mod pages;
 pub mod proof;
 pub mod upkeep;

@@ -29,6 +29,10 @@ pub struct World<'a> {
     pub may_act: Result<(), Reason>,
     /// When this node last got the right to act, after it was off, faulty or without quorum.
     pub acts_since: Option<Instant>,
+    /// Set if only a quorum is missing, and a witness answers: from when the Minority rule may make a step.
+    pub repairs_from: Option<Instant>,
+    /// `minority_delay` is `auto`, which turns that rule on.
+    pub minority_repairs: bool,
     /// Exactly half of the voters are alive.
     pub is_half: bool,
     /// Exactly half of the voters are alive, and the voter whose name sorts first is not among them. This tells the two

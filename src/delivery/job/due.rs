@@ -5,7 +5,7 @@
 //! *resync*, which repeats the set in case somebody else has changed DNS. `resync.rs` has the schedule of the resyncs.
 
 use super::audit::is_audited;
-use super::{Job, NextRun};
+use super::{Job, Mandate, NextRun};
 use crate::delivery::inputs::config::{Config, Mode};
 use crate::delivery::inputs::world::AppDecision;
 use crate::delivery::records::record::hash;
@@ -24,9 +24,12 @@ impl Job {
         app: &AppDecision,
         plan: &NextRun,
     ) -> Option<&'static str> {
-        // Only a run that publishes the whole set is useful if nothing has changed. A run that `withdraws` only removes
-        // this node's own addresses.
-        let publishes_all = config.mode == Mode::Sync && !plan.withdraws;
+        // A step of the Minority rule starts from what DNS has, and not from the record.
+        if plan.mandate == Mandate::Minority {
+            return Some("change");
+        }
+        // Only a run that publishes the whole set is useful if nothing has changed.
+        let publishes_all = config.mode == Mode::Sync && plan.mandate == Mandate::Quorum;
         let wants_resync = publishes_all && self.is_resync_due(pass, config, app, plan);
         let record = self.record();
         // The reasons to run although no address changes. `manual` is pending after `picored sync`.
@@ -83,8 +86,11 @@ impl Job {
             app.primary.as_deref(),
         );
         let is_displaced = self.is_displaced(pass, config, app, &desired);
+        // A server that may work is better than a set in which none does.
+        let undoes_trial = self.has_seen_trial() && desired.iter().any(|server| server.serves());
         // `resync: 0` turns all resyncs off.
-        !config.resync.is_zero() && (is_displaced || due_at.is_some_and(|at| pass.has_reached(at)))
+        !config.resync.is_zero()
+            && (is_displaced || undoes_trial || due_at.is_some_and(|at| pass.has_reached(at)))
     }
 
     /// Whether this node is the primary in a split, and the other half has replaced its address in DNS. Also starts or

@@ -6,8 +6,8 @@
 //! | File | Question |
 //! | --- | --- |
 //! | `runner`, `first_run` | Which node runs the job, and is this one ready to? |
-//! | `plan`, `calls` | What would a run add and remove? |
-//! | `due`, `resync`, `dns_watch`, `manual` | Is a run needed? |
+//! | `plan`, `calls`, `minority` | What would a run add and remove? |
+//! | `due`, `resync`, `dns_watch`, `trial_watch`, `manual` | Is a run needed? |
 //! | `waits`, `verify` | May this node make the run, and must it wait? |
 //! | `start`, `exit` | What changes when a run starts and ends? |
 //!
@@ -22,12 +22,14 @@ mod due;
 mod exit;
 mod first_run;
 mod manual;
+mod minority;
 mod plan;
 mod replication;
 mod resync;
 mod runner;
 mod start;
 mod status;
+mod trial_watch;
 mod verify;
 mod waits;
 
@@ -48,7 +50,9 @@ use audit::Audit;
 use calls::{AddressCall, Calls};
 use dns_watch::DnsWatch;
 use manual::ManualSync;
+use minority::Minority;
 use resync::Resync;
+use trial_watch::TrialWatch;
 use verify::ProbeWait;
 
 /// One app of one `sync` or `picored1` handler, with its record and the state of its runs.
@@ -89,6 +93,10 @@ pub struct Job {
     resync: Resync,
     /// A primary's watch on DNS during a partition.
     dns_watch: DnsWatch,
+    /// The runner's watch on DNS while a member has failed.
+    trial_watch: Option<Box<TrialWatch>>,
+    /// What this node may change without a quorum.
+    minority: Minority,
     /// The probes of failed members that the next run waits for.
     verify: ProbeWait,
     /// Whether the name servers show what was published.
@@ -103,8 +111,18 @@ pub struct Job {
 struct NextRun {
     desired: Addresses,
     change: Change,
-    /// `withdraw_self`: this node has no quorum and only removes its own addresses.
-    withdraws: bool,
+    mandate: Mandate,
+}
+
+/// What entitles a node to a run.
+#[derive(Clone, Copy, PartialEq)]
+enum Mandate {
+    /// It has a quorum, and publishes the desired set.
+    Quorum,
+    /// It has no quorum, and `withdraw_self` lets it remove its own addresses.
+    Withdrawal,
+    /// It has no quorum, and makes a step of the Minority rule.
+    Minority,
 }
 
 /// The run that is under way.
@@ -150,9 +168,10 @@ impl Job {
         let overdue = self.overdue.take();
         let runner = self.find_runner(config, pass.world, app);
         self.is_runner = runner == Some(pass.world.node);
+        self.update_watches(pass, config, app);
 
         // What would a run do?
-        let plan = self.plan(pass.world, config, app, runner);
+        let plan = self.plan(pass, config, app, runner);
         let differs = plan.as_ref().is_some_and(|plan| self.record().last_published_other(&plan.desired));
         self.mismatch.update(pass, config, &self.app, if differs { runner } else { None });
         if let Some(current) = &self.current {

@@ -5,7 +5,7 @@
 //! adds or removes a single address.
 
 use super::calls::AddressCall;
-use super::{CurrentRun, Job, NextRun};
+use super::{CurrentRun, Job, Mandate, NextRun};
 use crate::delivery::inputs::config::{Config, Mode};
 use crate::delivery::inputs::tag::Availability;
 use crate::delivery::inputs::world::AppDecision;
@@ -43,9 +43,8 @@ impl Job {
             generation,
             attempt,
             publish: &plan.desired,
-            // A node without a quorum that only withdraws its own addresses does not use the desired set, so no guard
-            // applies.
-            guard: if plan.withdraws { "" } else { app.decision_for(&config.name).guard() },
+            // A node without a quorum does not publish the desired set, so no guard applies.
+            guard: if plan.mandate == Mandate::Quorum { app.decision_for(&config.name).guard() } else { "" },
             change: Some((self.record(), &plan.change)),
             about: call.map(|call| call.event(&self.app)),
             ..RunInput::new(config, pass.now, pass.world, Some(app), reason)
@@ -80,9 +79,13 @@ impl Job {
         let current = CurrentRun { desired: plan.desired.clone(), call, has_change, removes, on_success };
         self.current = Some(Box::new(current));
         self.state.availability = Availability::Running;
-        // Tell the rules that were waiting for a run: the watch on DNS, the debounce, the probes of failed members, and
+        // Tell the rules that were waiting for a run: the watches on DNS, the debounce, the probes of failed members, and
         // `picored sync`.
         self.dns_watch.handle_run(now);
+        if let Some(watch) = &mut self.trial_watch {
+            watch.handle_run();
+        }
+        self.minority.handle_step(now, removes);
         self.due_since = None;
         self.verify.reset();
         self.manual.handle_start();

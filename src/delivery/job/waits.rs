@@ -9,14 +9,16 @@
 
 use core::time::Duration;
 
-use super::{Job, NextRun};
+use super::{Job, Mandate, NextRun};
 use crate::check::AppState;
 use crate::delivery::inputs::config::Config;
-use crate::delivery::inputs::world::AppDecision;
+use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::runs::context::{HandlerContext, Pass};
 use crate::delivery::runs::pace::Purpose;
 use crate::delivery::runs::waiting::{FirstRunWait, Waiting};
+use crate::membership::Member;
 use crate::safety::Reason;
+use crate::safety::addresses::has_node;
 use crate::safety::ranking::Instance;
 
 impl Job {
@@ -34,10 +36,8 @@ impl Job {
         if self.state.retry.gave_up {
             return Some(Waiting::GaveUp);
         }
-        // A node that lacks a quorum may still withdraw its own addresses.
-        if !plan.withdraws
-            && let Err(reason) = &pass.world.may_act
-        {
+        let needs_quorum = plan.mandate == Mandate::Quorum;
+        if needs_quorum && let Err(reason) = &pass.world.may_act {
             return Some(Waiting::Safety(reason.clone()));
         }
         // This node's own checks of the app have no result yet.
@@ -48,7 +48,7 @@ impl Job {
             return Some(Waiting::FirstRun(wait));
         }
 
-        let needs_runner = config.place.is_one() && !plan.withdraws && !self.manual.is_pending();
+        let needs_runner = config.place.is_one() && needs_quorum && !self.manual.is_pending();
         if needs_runner && runner != Some(pass.world.node) {
             return Some(self.state.left_to(pass.now, runner));
         }
@@ -88,7 +88,9 @@ impl Job {
         }
 
         // The probes of failed members come last, so that their results are fresh when the run starts.
-        self.verify.wait(pass, app, self.replica.record.possibly_published().as_deref(), &plan.desired)
+        let probes =
+            self.verify.wait(pass, app, self.replica.record.possibly_published().as_deref(), &plan.desired);
+        probes.or_else(|| if is_manual { None } else { wait_for_unheard(pass.world, config, app, plan) })
     }
 
     /// The wait for a peer that may know of runs that this node does not.
@@ -112,7 +114,9 @@ impl Job {
     /// `Repair` while a server is missing or out, and otherwise a `Resync`.
     pub(super) fn purpose(&self, plan: &NextRun) -> Purpose {
         // The record is not `certain` after a failed or overlapping run.
-        if !plan.change.is_empty() || !self.record().certain || self.manual.is_pending() {
+        let has_change = !plan.change.is_empty() || !self.record().certain;
+        let corrects_dns = plan.mandate == Mandate::Minority || self.has_seen_trial();
+        if has_change || corrects_dns || self.manual.is_pending() {
             Purpose::Change
         } else if self.resync.is_repair() {
             Purpose::Repair
@@ -120,6 +124,26 @@ impl Job {
             Purpose::Resync
         }
     }
+}
+
+/// The wait for the desired servers that only the state file says are up. A minority may have removed them while this node was
+/// off, and the run would add them again.
+fn wait_for_unheard(
+    world: &World<'_>,
+    config: &Config,
+    app: &AppDecision,
+    plan: &NextRun,
+) -> Option<Waiting> {
+    let held = &app.decision_for(&config.name).held;
+    let is_unproven = |member: &&Member| {
+        let has_just_failed = held.iter().any(|(address, reason)| {
+            address.node == member.name && matches!(reason, Reason::JustFailed { .. })
+        });
+        has_node(&plan.desired, &member.name) && (member.state.is_running() || has_just_failed)
+    };
+    let unheard = world.others().filter(|member| config.place.is_one() && !member.heard);
+    let nodes = Vec::from_iter(unheard.filter(is_unproven).map(|member| member.name.clone()));
+    if nodes.is_empty() { None } else { Some(Waiting::Verify { nodes }) }
 }
 
 /// How long a run must have been due before it starts.

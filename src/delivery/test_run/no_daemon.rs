@@ -67,6 +67,8 @@ fn in_world_of(
         apps: &apps,
         may_act: Ok(()),
         acts_since: None,
+        repairs_from: None,
+        minority_repairs: false,
         is_half: false,
         is_later_half: false,
         peers_withdraw: false,

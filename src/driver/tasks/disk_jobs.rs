@@ -38,7 +38,7 @@ impl DiskJob {
             | Self::Upkeep(UpkeepJob::Locate | UpkeepJob::Peers | UpkeepJob::Release) => 60,
             Self::HandOver(HandOverJob::Mark) => 10,
             // These make several requests for each site.
-            Self::HandOver(HandOverJob::Prove) | Self::Upkeep(UpkeepJob::WebFiles) => 600,
+            Self::HandOver(HandOverJob::Prove) | Self::Upkeep(UpkeepJob::WebFiles | UpkeepJob::Pages) => 600,
             // Inspecting the primary's data may count all rows of a site's database.
             Self::Standby(StandbyJob::Inspect) => 600,
             // The child limits each app's command.

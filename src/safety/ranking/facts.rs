@@ -41,10 +41,11 @@ impl Ranking<'_> {
         let mut announced = self.announced_servers(memory);
         // The primary, if the app has read-only standbys.
         let primary = self.only_writer();
-        let doubts_last_words = self.probes_page() && !announced.iter().any(Instance::is_up);
+        let doubts_last_words =
+            self.probes_page() && (self.is_repairing || !announced.iter().any(Instance::is_up));
         for server in &mut announced {
             // Case `stale-down`: while no server is up, a failed member that last said `down` may be the one that has
-            // recovered. So it is probed before it leaves DNS.
+            // recovered. A minority cannot hear of a recovery either. So the member is probed before it leaves DNS.
             let has_said_down =
                 server.member == State::Dead && server.app == AppState::Down && !server.forced;
             if doubts_last_words && has_said_down && self.has_in_dns(server) {

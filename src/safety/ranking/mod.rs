@@ -56,6 +56,8 @@ pub struct Ranking<'a> {
     pub may_act: &'a Result<(), Reason>,
     /// This node has lost the quorum, and `withdraw_self` lets it remove its own addresses.
     pub may_withdraw: bool,
+    /// This node has lost the quorum, and repairs DNS as a minority.
+    pub is_repairing: bool,
     /// More than half of the voters are alive.
     pub has_majority: bool,
     /// `picored sync --force` is in effect.

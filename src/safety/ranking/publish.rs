@@ -89,9 +89,10 @@ impl Ranking<'_> {
         combined.unwrap_or_else(|| self.choose(servers, memory, None))
     }
 
-    /// Applies the stranger rule. `picored sync` overrides it.
+    /// Applies the stranger rule. `picored sync` overrides it. A minority does not need it, because it lets DNS show
+    /// whether there is another side.
     fn keep_strangers(&self, servers: &[Instance], job: &Job<'_>, decision: &mut Decision) {
-        if job.scope != Scope::Shared || job.is_manual {
+        if job.scope != Scope::Shared || job.is_manual || self.is_repairing {
             return;
         }
         if let Some(published) = self.without_forgotten(servers, job.possibly_published.clone()) {

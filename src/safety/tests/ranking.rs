@@ -141,6 +141,7 @@ impl Node {
             voters: &Default::default(),
             may_act: &self.may_act,
             may_withdraw: false,
+            is_repairing: false,
             has_majority: self.has_majority,
             is_forced: false,
             published: published.clone(),

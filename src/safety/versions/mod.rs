@@ -5,8 +5,8 @@
 //! For example, par1 reboots while the others get release 8, so it is kept out. If par1 is serving when the others get
 //! release 8, its copy only *differs*. It then stays in DNS, and raises an alarm if it still differs after 15 minutes.
 //!
-//! Each server judges only itself, from the `version` in the others' tags. `numbering` orders the versions, `lead` says how
-//! far the others are ahead, and `absence` whether this server was away. `state` has the possible results.
+//! Each server judges only itself, from the `version` in the others' tags. Without that setting, it compares its
+//! [`HomePage`] with theirs. `state` has the possible results.
 
 mod state;
 mod version;
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::encoding::packed::packed;
 use crate::time::Instant;
 
-pub use state::{VersionState, differs, is_kept_out};
+pub use state::{VersionState, differs, differs_in, is_kept_out};
 pub use version::{Content, Peer, Version, newest, release_of};
 
 /// The time that a returning server gets to learn of a newer version. The runner does not publish an outdated server before
@@ -35,6 +35,7 @@ pub struct SiteVersion {
     /// The hash of the file or page that the app's `version` setting names, as this server last read it, with its
     /// number.
     pub content: Option<Content>,
+    pub home_page: HomePage,
     /// This process has read the content itself, and not just restored it from the state file.
     has_read: bool,
     /// The *lead*, which is how far the others were ahead, as this server last saw it while it served. It is `None`
@@ -46,6 +47,17 @@ pub struct SiteVersion {
     absence: Option<Absence>,
     /// When a copy that differs becomes overdue. See [`DIFFERENCE_MAX`].
     alarm_at: Option<Instant>,
+}
+
+/// How this server's home page compares with that of the other servers.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub enum HomePage {
+    /// The server has started or was away, and has not compared it since.
+    #[default]
+    Unverified,
+    Current,
+    /// Theirs changed while this server was away, and it still shows the former one.
+    Former,
 }
 
 /// What this server knows when it judges its copy.
@@ -95,6 +107,9 @@ impl SiteVersion {
         if self.state.has_missed_release() && (is_behind || self.may_still_be_behind(facts)) {
             return self.state;
         }
+        if self.home_page == HomePage::Former {
+            return VersionState::KeptOut;
+        }
         if is_behind {
             self.end_absence_if_release_has_just_begun(own, facts);
             if self.has_missed_change(now, own, facts) {
@@ -120,7 +135,10 @@ impl SiteVersion {
     /// it could read counts. If the tags of a member are missing, that member may be ahead.
     fn may_still_be_behind(&self, facts: &VersionFacts<'_>) -> bool {
         let last_known = Version { release: facts.release, content: self.content };
-        last_known.is_behind(newest(facts.peers)) || !facts.has_all_tags
+        let only_page_can_tell = newest(facts.peers) == Version::default();
+        last_known.is_behind(newest(facts.peers))
+            || !facts.has_all_tags
+            || (only_page_can_tell && self.home_page == HomePage::Unverified)
     }
 
     /// Whether this server was away, and the others have moved further ahead than it knew.
@@ -199,6 +217,14 @@ impl SiteVersion {
     /// Records a certain absence: the server has booted, was suspended, or is cut off.
     pub fn handle_absence(&mut self, now: Instant) {
         self.absence = Some(Absence { is_certain: true, is_informed: false, until: now + LEARNING_TIME });
+        self.doubt_home_page();
+    }
+
+    /// Records that this server may have missed a change of the home page.
+    pub fn doubt_home_page(&mut self) {
+        if self.home_page == HomePage::Current {
+            self.home_page = HomePage::Unverified;
+        }
     }
 
     /// Records a possible absence, because a new process cannot know how long picored was stopped.
@@ -372,6 +398,7 @@ impl SiteVersion {
             self.content = self.content.map(|content| Content { number: self.next_number(peers), ..content });
         }
         self.state = VersionState::Current;
+        self.home_page = HomePage::Current;
         self.alarm_at = None;
     }
 

@@ -46,6 +46,11 @@ pub fn is_kept_out(member: &Member, app: &str) -> bool {
     member.tags().get(Name::Copy(app)) == Some(VersionState::KeptOut.as_str())
 }
 
+/// Whether `member` says that its copy of `app` is not current.
+pub fn differs_in(member: &Member, app: &str) -> bool {
+    member.tags().has(Name::Copy(app))
+}
+
 /// Whether `member` runs, and says that any of its copies is not current. Only such a copy has the tag.
 pub fn differs(member: &Member) -> bool {
     member.state.is_running() && member.tags().each(Name::Copy).next().is_some()

@@ -212,10 +212,7 @@ mod tests {
             assert!(found, "{part}\n{text}");
         }
         let none = why(&Why { waiting: Some("still settling".into()), ..Why::default() }, &[], false);
-        assert_eq!(
-            none,
-            "safety    this node makes no changes: still settling\nthere is no app in the configuration\n"
-        );
+        assert_eq!(none, "safety    still settling\nthere is no app in the configuration\n");
     }
 
     #[test]

@@ -9,6 +9,7 @@ use core::net::{IpAddr, SocketAddr};
 
 use super::message::{A, AAAA};
 use super::{DnsClient, Managed, NameAnswer, variable};
+use crate::collections::sorted_set;
 
 /// What the name servers answer for one name, beside what picored has published.
 pub struct Comparison {
@@ -85,6 +86,17 @@ impl Comparison {
     /// Whether the answer has none of the published addresses.
     pub fn lacks_all_published(&self) -> bool {
         !self.published.iter().any(|addr| self.answer.addresses.contains(addr))
+    }
+
+    /// The sorted addresses of the answer, unless a name server that has answered for every type lacks one of them.
+    pub fn unanimous_addresses(&self) -> Option<Vec<IpAddr>> {
+        let sources = &self.answer.sources;
+        let addresses = sorted_set(sources.iter().map(|(_, addr)| *addr).collect());
+        let lacking = self.hosts(|server| {
+            self.answers_of(server) == self.kinds
+                && addresses.iter().any(|&addr| !sources.contains(&(server, addr)))
+        });
+        lacking.is_empty().then_some(addresses)
     }
 
     /// Describes the difference, as in `DNS still has 192.0.2.1 for example.com (at ns.example.net)`.
@@ -167,7 +179,7 @@ mod tests {
     use crate::tools::lookup::answer::NameServer;
 
     /// Each name server gives the addresses with these last bytes, of which 1 and 2 are published.
-    fn wrong_hosts(given: [&[u8]; 2]) -> String {
+    fn comparison(given: [&[u8]; 2]) -> Comparison {
         let mut answer = NameAnswer::default();
         for (number, lasts) in (1..).zip(given) {
             let addr = SocketAddr::from(([198, 51, 100, number], 53));
@@ -185,11 +197,18 @@ mod tests {
             agreement: Agreement::Same,
             is_proxied: false,
         }
-        .wrong_hosts()
+    }
+
+    #[test]
+    fn name_servers_that_disagree_give_no_addresses() {
+        assert_eq!(comparison([&[2, 1], &[1, 2]]).unanimous_addresses().map(|all| all.len()), Some(2));
+        assert_eq!(comparison([&[], &[]]).unanimous_addresses(), Some(Vec::new()));
+        assert_eq!(comparison([&[1, 2], &[1]]).unanimous_addresses(), None);
     }
 
     #[test]
     fn a_name_server_is_wrong_with_an_old_address_or_with_none_but_not_with_a_subset() {
+        let wrong_hosts = |given| comparison(given).wrong_hosts();
         assert_eq!(wrong_hosts([&[1, 2], &[1, 2, 3]]), "ns2");
         assert_eq!(wrong_hosts([&[], &[1, 2]]), "ns1");
         assert_eq!(wrong_hosts([&[1], &[1]]), "");

@@ -19,6 +19,7 @@ pub use answers::{RELOAD_TIME, SiteAnswers};
 pub use browser::TIMEOUT;
 pub use cache::evidence as cache_evidence;
 pub use home_page::{Grade, HomePage, Loss};
+pub use outline::Outline;
 pub use release::{PublishedFolder, RunningRelease, STALE_ADVICE};
 pub use site::{OTHERS_MAX, Website, health_pages};
 

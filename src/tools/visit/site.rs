@@ -3,10 +3,11 @@
 //! A [`Website`] is a request that reaches the site there. It comes from one of the app's checks, or from trying the ports 443
 //! and 80. `browser.rs` starts its visits from that request.
 
-use core::net::{Ipv4Addr, Ipv6Addr};
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::browser::{Browser, Caches, TIMEOUT};
 use super::links::with_tls;
+use super::outline::Outline;
 use crate::agent::AppConfig;
 use crate::check;
 use crate::check::attempt::{HttpTarget, Target};
@@ -50,10 +51,15 @@ impl<'a> Website<'a> {
 
     /// The same site on another server, or `None` if that server does not have the site.
     pub fn on(&self, server: &Server) -> Option<Self> {
+        Some(self.at(*server.addresses(&self.app.name).first()?))
+    }
+
+    /// The same site at another server's address.
+    pub fn at(&self, addr: IpAddr) -> Self {
         // Both flags would let the request fall back to a local address of this server, so they are cleared.
         let mut request = HttpTarget { is_localhost: false, is_published: false, ..self.request.clone() };
-        request.addr.set_ip(*server.addresses(&self.app.name).first()?);
-        Some(Self { app: self.app, request })
+        request.addr.set_ip(addr);
+        Self { app: self.app, request }
     }
 
     /// The same site at the loopback address, if the web server has it there. That is assumed if the site's request
@@ -69,6 +75,13 @@ impl<'a> Website<'a> {
         let status = |request| Page::fetch(request, TIMEOUT / 4).ok().map(|page| page.status);
         let is_same = status(&request)? == status(&self.request)?;
         is_same.then_some(Self { app: self.app, request })
+    }
+
+    /// The outline of the home page as visitors get it, or `None` if the answer is no page with content.
+    pub fn outline(&self) -> Result<Option<Outline>, String> {
+        let page = self.browser(Caches::Allow).open("/")?;
+        let has_content = page.status == 200 && !page.body.trim_ascii().is_empty();
+        Ok(has_content.then(|| Outline::of(&String::from_utf8_lossy(&page.body))))
     }
 
     /// Begins a visit to this website.

@@ -8,6 +8,7 @@
 //! the handler does not update, such as an AAAA record while `DNS_TYPES` has only A. The daemon decides in
 //! `delivery/job/audit/` what to do about a finding.
 
+use core::net::IpAddr;
 use core::time::Duration;
 use std::io;
 use std::path::Path;
@@ -83,7 +84,7 @@ fn judge(question: &Question, names: &[Compared<'_>]) -> Option<AuditFinding> {
 
     // A provider such as Cloudflare can proxy a name. That name then resolves to the provider's addresses, and tells
     // nothing about ours.
-    let unproxied = Vec::from_iter(comparisons.iter().filter(|comparison| !comparison.is_proxied));
+    let unproxied = Vec::from_iter(comparisons.iter().copied().filter(|comparison| !comparison.is_proxied));
     let differing = comparisons.iter().find(|comparison| comparison.agreement == Agreement::Differs);
     Some(AuditFinding {
         handler: question.handler.clone(),
@@ -91,11 +92,22 @@ fn judge(question: &Question, names: &[Compared<'_>]) -> Option<AuditFinding> {
         // The published set is *displaced* if no unproxied name has any of its addresses left.
         is_displaced: !unproxied.is_empty()
             && unproxied.iter().all(|comparison| comparison.lacks_all_published()),
+        addresses: common_addresses(question, &unproxied),
         // How long this provider's name servers may take to show a change, if they are known to be slow.
         patience_secs: providers::patience(names.first()?.name.handler).as_secs(),
         unmanaged: None,
         has_checked_unmanaged: false,
     })
+}
+
+/// The addresses that all these names have at all their name servers.
+fn common_addresses(question: &Question, names: &[&Comparison]) -> Option<Vec<IpAddr>> {
+    let (first, others) = names.split_first()?;
+    let addresses = first.unanimous_addresses()?;
+    if others.iter().any(|other| other.unanimous_addresses().as_ref() != Some(&addresses)) {
+        return None;
+    }
+    Some(if first.agreement == Agreement::Same { question.published.clone() } else { addresses })
 }
 
 /// The first record that picored does not manage. It is an error if none was found but some name had no answer, because

@@ -251,6 +251,7 @@ impl World {
         let is_fixed = self.settings.listed.is_none() && self.nodes.iter().all(|node| node.line.is_none());
         let result = match job {
             UpkeepJob::Locate => self.locate(index, input),
+            UpkeepJob::Pages => Ok(self.compare_pages(index, input)),
             UpkeepJob::Peers | UpkeepJob::Release => {
                 Ok(self.nodes[index].update_peers(self.now, is_fixed).as_str().into())
             }
@@ -378,6 +379,11 @@ impl World {
             }
             Action::WriteKeys { .. } | Action::Reload { .. } => unreachable!("nobody here asks for it"),
             Action::LogLevel { .. } => {}
+            // Like the audit, it draws no random number.
+            Action::Upkeep { job: job @ UpkeepJob::Pages, input } => {
+                let (life, input) = (self.nodes[index].life, Input::Upkeep(job, input));
+                self.push(self.now + millis(200), What::Input { node: index, life, input });
+            }
             Action::Upkeep { job, input } => self.later(index, 20, 300, Input::Upkeep(job, input)),
             Action::HandOver { job, input } => self.run_hand_over(index, job, &input),
             Action::Standby { job } => self.start_standby_job(index, job),

@@ -198,6 +198,9 @@ pub struct Node {
     pub always_accepts: bool,
     /// The content of the apps' version file.
     pub site_version: &'static str,
+    pub home_page: &'static str,
+    /// The others' home page, as `picored __upkeep pages` has stored it.
+    pub remembered_page: Option<&'static str>,
     pub queue: Queue,
     /// It never comes back.
     pub gone_for_good: bool,
@@ -318,6 +321,8 @@ impl Node {
             slowness: Duration::ZERO,
             always_accepts: false,
             site_version: "one",
+            home_page: "summer",
+            remembered_page: None,
             queue: Queue::default(),
             door: Door::default(),
             gone_for_good: false,

@@ -33,6 +33,8 @@ pub struct Outside {
     pub records: BTreeMap<String, Vec<IpAddr>>,
     /// What the name servers answer, if they no longer follow the records.
     pub stale_answer: Option<Vec<IpAddr>>,
+    /// A proxy hides the records, so that they cannot be read back.
+    pub is_hidden: bool,
     /// What `picored __audit` says about records that get no failover.
     pub unmanaged: Option<Box<str>>,
     /// How long the provider is known to take.

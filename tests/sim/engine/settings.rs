@@ -109,6 +109,8 @@ pub struct Settings {
     pub dns_name: &'static str,
     pub quorum: bool,
     pub on_no_quorum: OnNoQuorum,
+    /// `minority_delay` is `never`.
+    pub minority_never_acts: bool,
     /// The number of witnesses.
     pub witnesses: usize,
     pub witness_min: usize,
@@ -170,6 +172,7 @@ impl Default for Settings {
             dns_name: "www",
             quorum: true,
             on_no_quorum: OnNoQuorum::Freeze,
+            minority_never_acts: false,
             witnesses: 0,
             witness_min: 1,
             max_remove: None,
@@ -339,6 +342,7 @@ impl Settings {
         safety::Config {
             quorum: self.quorum,
             on_no_quorum: self.on_no_quorum,
+            minority_repairs: self.minority_repairs(),
             witness: (0..self.witnesses).map(|index| Target::Tcp(witness_address(index))).collect(),
             witness_min: self.witness_min,
             max_remove: self.max_remove,
@@ -491,6 +495,11 @@ impl Settings {
 
     pub fn withdraws_self(&self) -> bool {
         self.on_no_quorum == OnNoQuorum::WithdrawSelf
+    }
+
+    /// Whether `minority_delay` is `auto`.
+    pub fn minority_repairs(&self) -> bool {
+        !self.minority_never_acts && !self.withdraws_self()
     }
 
     /// The fallback addresses of `all_down`, if any.

@@ -181,15 +181,17 @@ impl Contacts {
             return true;
         }
         let members = || side.members.iter().map(|&member| &world.nodes[member]);
-        let witnesses = (0..world.settings.witnesses).filter(|witness| !world.witness_off.contains(witness));
         let answers = |server: usize| {
             let server = &world.nodes[server];
             server.powered && !server.suspended && members().any(|member| world.has_path(member, server))
         };
-        present == absent
-            && witnesses.count() >= world.settings.witness_min
-            && members().all(|member| world.is_online(member))
-            && !self.missing_voters(side).any(answers)
+        present == absent && self.reaches_witness(world, side) && !self.missing_voters(side).any(answers)
+    }
+
+    pub fn reaches_witness(&self, world: &World, side: &Side) -> bool {
+        let witnesses = (0..world.settings.witnesses).filter(|witness| !world.witness_off.contains(witness));
+        witnesses.count() >= world.settings.witness_min
+            && side.members.iter().all(|&member| world.is_online(&world.nodes[member]))
     }
 
     /// How long ago the server has last lost contact with one that `counts`.

@@ -40,6 +40,8 @@ pub const STANDBY_AWAITED: Duration = secs(100);
 const ONE_RUN: Duration = secs(10);
 /// After this long, the two sides of a split that both act slow down, to one run in this time.
 pub const LONG_SPLIT: Duration = mins(15);
+/// A minority of up to five servers makes a step within this time after it was left alone, or after its last step.
+pub const MINORITY_WAIT: Duration = secs(150);
 /// `max_remove` adds up the removals of this time.
 pub const REMOVAL_WINDOW: Duration = mins(5);
 
@@ -47,6 +49,7 @@ pub const REMOVAL_WINDOW: Duration = mins(5);
 pub enum Obstacle {
     // A dead address stays.
     NoQuorum,
+    QuietMinute,
     TooFewUp,
     Maintenance,
     NoData,
@@ -85,11 +88,12 @@ pub enum Obstacle {
 }
 
 /// Each obstacle, the page in `etc/docs/` that admits it, and words from there.
-const MANUAL: [(Obstacle, &str, &str); 34] = {
+const MANUAL: [(Obstacle, &str, &str); 35] = {
     use Obstacle::*;
     const PAGE: &str = "exceptions.md";
     [
-        (NoQuorum, PAGE, "fra1 then has no quorum"),
+        (NoQuorum, PAGE, "The healthy servers have no quorum, and"),
+        (QuietMinute, PAGE, "They first wait"),
         (TooFewUp, PAGE, "Fewer than `min_up` servers are up"),
         (Maintenance, PAGE, "You have taken the other servers out"),
         (NoData, PAGE, "a [standby](standby.md) that has no data"),

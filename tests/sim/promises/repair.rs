@@ -8,8 +8,8 @@ use picored::time::Instant;
 
 use super::contacts::Side;
 use super::limits::{
-    GRACE, HEAVY_LOSS_DELAY, LONG_SPLIT, LOSS_HEAVY, Obstacle, PING_INTERVAL_MAX, REMOVAL_WINDOW, REPAIR,
-    STANDBY_AWAITED, SUSPICION_MAX,
+    GRACE, HEAVY_LOSS_DELAY, LONG_SPLIT, LOSS_HEAVY, MINORITY_WAIT, Obstacle, PING_INTERVAL_MAX,
+    REMOVAL_WINDOW, REPAIR, STANDBY_AWAITED, SUSPICION_MAX,
 };
 use super::obstacles::{Deadline, count};
 use crate::engine::load::PROOF_TIME;
@@ -118,8 +118,10 @@ fn first(facts: &[(Obstacle, &dyn Fn() -> bool)]) -> Option<Obstacle> {
 impl Case<'_> {
     fn obstacle_of_side(&self) -> Option<Obstacle> {
         let world = self.world;
+        let has_quorum = world.watch.contacts.has_quorum(world, self.side);
         first(&[
-            (Obstacle::NoQuorum, &|| !world.watch.contacts.has_quorum(world, self.side)),
+            (Obstacle::NoQuorum, &|| !has_quorum && !self.may_repair_as_minority()),
+            (Obstacle::QuietMinute, &|| !has_quorum && self.waits_as_minority()),
             (Obstacle::Maintenance, &|| self.too_few_are_up(|node| !world.is_taken_out(node, self.app))),
             (Obstacle::NoData, &|| self.too_few_are_up(|node| !world.lacks_data(node))),
             (Obstacle::TooFewUp, &|| self.too_few_are_up(|node| self.is_usable(node)) || self.lacks_ipv4()),
@@ -151,6 +153,52 @@ impl Case<'_> {
             (Obstacle::LongSplit, &|| self.is_long_apart_from_the_writer(server)),
             (Obstacle::BootedPrimary, &|| self.members().any(|node| awaits_standby(world, node))),
         ])
+    }
+
+    /// Whether no other picored runs, none has written since it lost this side, and the side can read DNS and reach a witness.
+    fn may_repair_as_minority(&self) -> bool {
+        let World { settings, watch, .. } = self.world;
+        let is_readable = settings.apps.len() == 1 || settings.has_handler_for_each;
+        let has_primary = settings.backup.as_ref().is_some_and(|backup| backup.publish_max == 1);
+        let was_apart = |write: &Write, member: &Node| {
+            let link = watch.contacts.link(member.index, self.world.index(&write.by));
+            member.started < write.at && link.since < write.at
+        };
+        let mut writes =
+            self.world.outside.writes.iter().filter(|write| write.app == settings.apps[self.app]);
+        let has_met_other_side = writes.any(|write| {
+            !self.side.has(self.world.index(&write.by))
+                && self.members().any(|member| was_apart(write, member))
+        });
+
+        let is_missing = |node: &&Node| !self.side.has(node.index) && node.powered && !node.suspended;
+        let mut missing = self.world.nodes.iter().filter(is_missing);
+        let missing_site_answers = missing.any(|node| {
+            self.published().contains(&node.public_ip())
+                && node.health[self.app] != Health::Down
+                && self.members().any(|member| self.world.has_path(member, node))
+        });
+
+        settings.minority_repairs()
+            && !missing_site_answers
+            && !self.members().any(Node::was_impaired)
+            && !settings.resync.is_zero()
+            && is_readable
+            && !self.world.outside.is_hidden
+            && !has_primary
+            && watch.contacts.sides.len() == 1
+            && watch.contacts.reaches_witness(self.world, self.side)
+            && !has_met_other_side
+    }
+
+    fn waits_as_minority(&self) -> bool {
+        let world = self.world;
+        let changes = [world.watch.contacts.changed_at, world.disturbed_at, world.watch.services.changed_at];
+        let since =
+            changes.into_iter().chain(self.last_write().map(|write| write.at)).max().unwrap_or_default();
+        // The last servers of a larger cluster ping the others one by one.
+        let pings = PING_INTERVAL_MAX * world.nodes.len().saturating_sub(5) as u32;
+        world.now.since(since) < MINORITY_WAIT + pings
     }
 
     /// A server that fails a share of its requests has the same verdict as one that returns only errors, until its checks have

@@ -31,6 +31,7 @@ impl World {
                 handler,
                 difference,
                 is_displaced,
+                addresses: (!self.outside.is_hidden).then(|| answer.to_vec()),
                 patience_secs: self.outside.patience_secs,
                 unmanaged: self.outside.unmanaged.clone().filter(|_| !is_only_look),
                 has_checked_unmanaged: !is_only_look,

@@ -193,7 +193,7 @@ fn a_broken_link_or_a_dead_picored_is_no_outage() {
 #[test]
 fn the_last_of_three_records_that_the_others_are_dead_and_still_published() {
     for_seeds(8, |seed| {
-        let mut world = cluster(seed, 3);
+        let mut world = at_rest(new(seed, 3).with(|settings| settings.minority_never_acts = true));
         world.crash("n1", Down::Machine);
         loses_power(&mut world, "n2", mins(10));
         world.start("n1");
@@ -394,21 +394,25 @@ fn told_share_of_five_outages(seed: u64, names: &[&str], health: Health) -> f64 
 
 #[test]
 fn hours_of_overload_are_one_incident_and_need_few_writes() {
-    let mut world = cluster(first_seed(), 2);
-    world.nodes.iter_mut().for_each(|node| node.failure_share = 0.3);
-    world.run_for(hours(3));
-    world.nodes[0].disk.history_writes = 0;
-    world.run_for(hours(3));
+    let shares = sample(3).map(|seed| {
+        let mut world = cluster(seed, 2);
+        world.nodes.iter_mut().for_each(|node| node.failure_share = 0.3);
+        world.run_for(hours(3));
+        world.nodes[0].disk.history_writes = 0;
+        world.run_for(hours(3));
 
-    assert_eq!(world.page_states(0)[0], "overloaded");
-    assert!(world.nodes[0].disk.history_writes <= 3 * 6 + 1, "{}", world.nodes[0].disk.history_writes);
-    assert!(world.nodes[0].disk.history.to_string().len() < 2 * 6_000);
+        assert_eq!(world.page_states(0)[0], "overloaded");
+        assert!(world.nodes[0].disk.history_writes <= 3 * 6 + 1, "{}", world.nodes[0].disk.history_writes);
+        assert!(world.nodes[0].disk.history.to_string().len() < 2 * 6_000);
 
-    world.nodes.iter_mut().for_each(|node| node.failure_share = 0.0);
-    world.run_for(mins(10));
-    let share = world.agreed().lost_ms as f64 / hours(6).as_millis() as f64;
+        world.nodes.iter_mut().for_each(|node| node.failure_share = 0.0);
+        world.run_for(mins(10));
+        assert_eq!(world.incidents()[0], ":overloaded");
+        world.agreed().lost_ms as f64 / hours(6).as_millis() as f64
+    });
+    // The checks only sample the failures, so one history may miss by two points.
+    let share = shares.sum::<f64>() / 3.0;
     assert!((0.28..0.32).contains(&share), "{share}");
-    assert_eq!(world.incidents()[0], ":overloaded");
 }
 
 #[test]

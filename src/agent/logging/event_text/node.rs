@@ -77,7 +77,7 @@ pub fn may_not_act(now: Instant, reason: &Reason) -> Event {
 pub fn of_quorum(now: Instant, quorum: &Result<(), Reason>) -> Event {
     match quorum {
         Ok(()) => Event::info(now, EventKind::Quorum, "this node has a quorum again"),
-        Err(reason) => Event::warn(now, EventKind::NoQuorum, format!("this node makes no changes: {reason}")),
+        Err(reason) => Event::warn(now, EventKind::NoQuorum, reason.to_string()),
     }
 }
 

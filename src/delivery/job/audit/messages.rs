@@ -36,6 +36,9 @@ objects! {
         /// Set if none of the handler's names has any of the published addresses, so another node has replaced them
         /// everywhere. While some names still have one, that node may be in the middle of its run.
         pub is_displaced: bool,
+        /// The sorted addresses, if all name servers give the same ones for all names that no proxy hides. If those are
+        /// the published ones, the types of address that the handler leaves alone are included.
+        pub addresses: Option<Vec<IpAddr>>,
         /// How long this provider's name servers may take to show a change, if the provider is known to be slow.
         pub patience_secs: u64,
         /// The records or addresses that get no failover, and the remedy.

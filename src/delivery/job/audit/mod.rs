@@ -55,7 +55,7 @@ struct Difference {
 
 impl Audit {
     /// Returns the question to ask now. There is one after each successful run. `is_check_due` asks for one without a
-    /// new run, because a primary is watching DNS during a partition (`dns_watch.rs`).
+    /// new run, because the runner is watching DNS during a partition.
     pub fn poll(
         &mut self,
         config: &Config,
@@ -69,6 +69,8 @@ impl Audit {
         let is_responsible = is_runner || has_reported;
         if !is_audited(config) || !is_responsible {
             *self = Self::default();
+            // An answer may still be on its way.
+            self.last_question.is_repeated = true;
             return None;
         }
 
@@ -89,13 +91,13 @@ impl Audit {
         }
         self.last_question = LastQuestion { run_number: record.generation, set_hash, is_repeated };
 
-        Some(Question {
-            handler: config.name.clone(),
-            settings: config.settings_hash(),
-            published: published.iter().map(|address| address.addr).collect(),
-            known: app.instances.iter().flat_map(|instance| instance.addrs.iter().copied()).collect(),
-            is_only_look: is_repeated,
-        })
+        Some(question(config, app, record, is_repeated))
+    }
+
+    /// A question whose answer does not count towards a fault, for a node that is not the runner.
+    pub fn look(&mut self, config: &Config, app: &AppDecision, record: &Record) -> Question {
+        self.last_question.is_repeated = true;
+        question(config, app, record, true)
     }
 
     /// Takes the child's answer. Returns whether a fault has begun or ended.
@@ -127,6 +129,16 @@ impl Audit {
         }
         self.unmanaged = found;
         true
+    }
+}
+
+fn question(config: &Config, app: &AppDecision, record: &Record, is_only_look: bool) -> Question {
+    Question {
+        handler: config.name.clone(),
+        settings: config.settings_hash(),
+        published: record.addresses().iter().map(|address| address.addr).collect(),
+        known: app.instances.iter().flat_map(|instance| instance.addrs.iter().copied()).collect(),
+        is_only_look,
     }
 }
 

@@ -76,8 +76,5 @@ pub fn copies(out: &mut String, status: &Status) {
 /// Appends a line that says whether the safety rules let this node make changes. `waiting` is the reason why they do
 /// not.
 pub fn safety(out: &mut String, waiting: Option<&str>) {
-    match waiting {
-        Some(why) => labelled(out, "safety", &["this node makes no changes: ", why].concat()),
-        None => labelled(out, "safety", "this node may make changes"),
-    }
+    labelled(out, "safety", waiting.unwrap_or("this node may make changes"));
 }

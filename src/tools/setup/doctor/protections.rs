@@ -57,6 +57,6 @@ fn alerts_on_outages(handler: &delivery::Config, app: &str) -> bool {
 
 const NO_OUTSIDE: &str =
     "a server whose port a firewall closes stays in DNS; add \"outside\": \"auto\" to the app";
-const NO_VERSION: &str = "a server that missed a release is noticed only if you release with `deploy --run`; otherwise set \"version\", see releases.md";
+const NO_VERSION: &str = "a server that missed a release is noticed only if you release with `deploy --run`, or if the home page has changed completely; otherwise set \"version\", see releases.md";
 const NO_ALERT: &str = "nobody is told of an outage; add a handler, see alerts.md";
 const NO_HAND_OVER: &str = "the visitors of a failed application are not handed over; see hand-over.md";
