@@ -71,13 +71,23 @@ pub fn judge_write(world: &World, write: &Write) {
     }
     if let Some(backup) = &settings.backup {
         let count = case.staying().count();
-        assert!(count <= backup.publish_max, "{}", blame(format!("publishes {count} servers")));
+        // A minority's trial only adds.
+        let is_trial = before.iter().all(|addr| write.addrs.contains(addr)) && case.is_in_minority();
+        assert!(count <= backup.publish_max || is_trial, "{}", blame(format!("publishes {count} servers")));
     }
 }
 
 impl Case<'_> {
     fn staying(&self) -> impl Iterator<Item = &Node> {
         self.world.nodes.iter().filter(|node| self.write.addrs.iter().any(|addr| node.had(*addr)))
+    }
+
+    /// Whether the writer's side has no quorum, or may not have noticed yet that it has one.
+    fn is_in_minority(&self) -> bool {
+        let contacts = &self.world.watch.contacts;
+        let side = contacts.sides.iter().find(|side| side.heads.contains(&self.writer.index));
+        side.is_none_or(|side| !contacts.has_quorum(self.world, side))
+            || self.write.began.since(contacts.changed_at) < RECOVERY_SEEN
     }
 
     fn has_served_well(&self, server: &Node) -> bool {

@@ -1,5 +1,5 @@
-//! One side: in an unchanged split, DNS changes no more often than the manual says, and a minority leaves it alone. The runs of
-//! two servers never overlap so that each could delete the other's records.
+//! One side: in an unchanged split, DNS changes no more often than the manual says, and a minority writes it at most once. The
+//! runs of two servers never overlap so that each could delete the other's records.
 
 use std::time::Duration;
 
@@ -29,7 +29,12 @@ pub fn judge(world: &World, write: &Write) {
     if world.watch.contacts.sides.len() < 2 || steady_for < NOTICED {
         return;
     }
-    assert!(!is_minority(world, write), "{}", blame("writes DNS as a minority"));
+    if is_minority(world, write) {
+        let mut earlier =
+            world.outside.writes.iter().filter(|it| it.app == write.app && it.at > steady_since);
+        let may_write = world.settings.minority_repairs() && !earlier.any(|it| is_minority(world, it));
+        assert!(may_write, "{}", blame("writes DNS as a minority"));
+    }
 
     // Each side writes once in this time, and a primary once more.
     let period = if steady_for < LONG_SPLIT + SLOWING { secs(50) } else { world.settings.resync - mins(1) };
