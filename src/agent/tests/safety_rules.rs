@@ -190,13 +190,13 @@ fn a_new_server_replaces_one_that_is_gone_for_good() {
     config.safety.witness.clear();
     cluster.add(config);
     cluster.run_for(secs(120));
-    // The new server is added first. The failed one is removed after its probe.
-    let sets_told = [cluster.addrs(&[1, 2, 3]), cluster.addrs(&[1, 3])];
+    // The run waits for the failed server's probe, so that it does not write that address again.
+    let sets_told = [cluster.addrs(&[1, 3])];
     assert_eq!(sets(&cluster), sets_told, "{}", cluster.waiting(3));
     assert!(cluster.waiting(1).contains("`picored forget NAME`"), "{}", cluster.waiting(1));
     assert!(cluster.ask(1, r#"{"cmd":"forget","node":"n2"}"#).contains("ok"));
     cluster.run_for(secs(120));
-    assert_eq!((sets(&cluster).len(), cluster.waiting(1)), (2, "".into()));
+    assert_eq!((sets(&cluster).len(), cluster.waiting(1)), (1, "".into()));
 }
 
 #[test]
